@@ -1,11 +1,12 @@
-// Remembers which chunks were checked lately, so that large ones are not hashed again and again.
+// Caches which chunks were verified recently, so that large ones are not hashed repeatedly.
 //
-// Invariant: a chunk counts as checked for ten minutes, as long as its file is the same. Whoever
-// writes to the file changes one of its times. What a disk does to old files is still found.
+// Invariant: a chunk is considered verified for ten minutes, provided that its file is unchanged.
+// Any write to the file changes one of its timestamps. Disk corruption of older files is still
+// detected.
 
 import type { Hash } from '../../protocol/base/ids.ts'
 
-/** A file as it was when its hash was right. */
+/** The state of a file when its hash was verified. */
 export interface ChunkFile {
   readonly ino: number
   readonly mtimeMs: number
@@ -21,7 +22,7 @@ const checkedMs = 600_000
 const checkedMax = 10_000
 
 export function openCheckedChunks(now: () => number): CheckedChunks {
-  /** The oldest first. */
+  /** Oldest first. */
   const checked = new Map<Hash, ChunkFile & { readonly atMs: number }>()
   return {
     add(hash, { ino, mtimeMs, ctimeMs }) {

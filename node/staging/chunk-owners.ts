@@ -1,10 +1,10 @@
-// Records which chunks each owner (a job or a tranche) still needs: in small files with a hash on
-// each line, `NAME`, `NAME~2` and so on. Only the last one is written anew until it is full, so the
-// results of thousands of tasks cost little each.
+// Records which chunks each owner (a job or a tranche) still needs, in small files with one hash
+// per line: `NAME`, `NAME~2` and so on. Only the last file is rewritten, until it is full, so
+// adding the results of thousands of tasks stays cheap.
 //
-// Invariants: a file is replaced whole and synced before `retain` answers. Changes keep the order
-// of their calls, and those that wait for the same owner are written together. If a file cannot be
-// read, no garbage is collected. An owner's files are deleted from the last to the first.
+// Invariants: a file is replaced atomically and synced before `retain` resolves. Changes are
+// applied in call order, and pending ones for the same owner are written together. If a file cannot
+// be read, no garbage is collected. An owner's files are deleted from last to first.
 
 import { open, readdir, readFile, rename, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -15,46 +15,46 @@ import { StagingError } from './staging-error.ts'
 
 export interface ChunkOwners {
   retain(owner: string, hashes: Iterable<Hash>): Promise<void>
-  /** Keeps only these of the owner's chunks. */
+  /** Releases all of the owner's chunks except these. */
   narrow(owner: string, hashes: ReadonlySet<Hash>): Promise<void>
   release(owner: string): Promise<void>
   list(): Promise<string[]>
-  /** All chunks that owners have retained by calls before this one. */
+  /** Returns all chunks that earlier calls have retained. */
   readAll(): Promise<Set<Hash>>
 }
 
 const ownerPattern = /^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$/
-/** A file with as many hashes gets no more. */
+/** A file with this many hashes is full. */
 const fullCount = 1_000
-/** Owners whose last file is remembered. */
-const rememberedMax = 256
+/** Number of owners whose last file is cached. */
+const cachedMax = 256
 
-/** An owner's last file as it is on the disk. */
+/** The contents of an owner's last file on disk. */
 interface Last {
   readonly number: number
   readonly hashes: Set<Hash>
 }
 
-/** Hashes that wait to be written together. */
+/** Pending hashes that will be written together. */
 interface Group {
   readonly hashes: Set<Hash>
   readonly written: Promise<void>
 }
 
-/** `partial` is a directory on the same file system for files that are not complete. */
-export function openChunkOwners(place: { directory: string; partial: string }): ChunkOwners {
+/** `partial` is a directory for incomplete files, on the same file system. */
+export function openChunkOwners(paths: { directory: string; partial: string }): ChunkOwners {
   let tail: Promise<unknown> = Promise.resolve()
   const oneAtATime = <T>(work: () => Promise<T>): Promise<T> => {
     const result = tail.then(work)
     tail = result.catch(() => undefined)
     return result
   }
-  /** In the order in which they were written to. */
-  const remembered = new Map<string, Last>()
+  /** Least recently written first. */
+  const cache = new Map<string, Last>()
   const waiting = new Map<string, Group>()
   const read = async (name: string): Promise<Set<Hash> | undefined> => {
     try {
-      return hashesIn(await readFile(join(place.directory, name), 'utf8'), place, name)
+      return hashesIn(await readFile(join(paths.directory, name), 'utf8'), paths, name)
     } catch (error) {
       if (codeOf(error) === 'ENOENT') return undefined
       throw error
@@ -62,51 +62,51 @@ export function openChunkOwners(place: { directory: string; partial: string }): 
   }
   const findLast = async (owner: string): Promise<number> => {
     let number = 1
-    while (await isThere(join(place.directory, fileName(owner, number + 1)))) number++
+    while (await exists(join(paths.directory, fileName(owner, number + 1)))) number++
     return number
   }
   const readLast = async (owner: string): Promise<Last> => {
     const number = await findLast(owner)
     return { number, hashes: (await read(fileName(owner, number))) ?? new Set() }
   }
-  const remember = (owner: string, last: Last): void => {
-    remembered.delete(owner)
-    remembered.set(owner, last)
-    const [oldest] = remembered.keys()
-    if (remembered.size > rememberedMax && oldest !== undefined) remembered.delete(oldest)
+  const cacheLast = (owner: string, last: Last): void => {
+    cache.delete(owner)
+    cache.set(owner, last)
+    const [oldest] = cache.keys()
+    if (cache.size > cachedMax && oldest !== undefined) cache.delete(oldest)
   }
   const replace = (name: string, hashes: Set<Hash>): Promise<void> =>
-    replaceFile(join(place.directory, name), join(place.partial, `owner-${name}`), hashes)
+    replaceFile(join(paths.directory, name), join(paths.partial, `owner-${name}`), hashes)
   const write = async (owner: string, more: Set<Hash>): Promise<void> => {
-    const last = remembered.get(owner) ?? (await readLast(owner))
+    const last = cache.get(owner) ?? (await readLast(owner))
     const fresh = [...more].filter((hash) => !last.hashes.has(hash))
-    if (fresh.length === 0) return remember(owner, last)
+    if (fresh.length === 0) return cacheLast(owner, last)
     const isFull = last.hashes.size >= fullCount
     const number = last.number + (isFull ? 1 : 0)
     const hashes = new Set(isFull ? fresh : [...last.hashes, ...fresh])
     await replace(fileName(owner, number), hashes)
-    remember(owner, { number, hashes })
+    cacheLast(owner, { number, hashes })
   }
   const removeDownTo = async (owner: string, first: number): Promise<void> => {
-    const number = remembered.get(owner)?.number ?? (await findLast(owner))
-    remembered.delete(owner)
+    const number = cache.get(owner)?.number ?? (await findLast(owner))
+    cache.delete(owner)
     for (let at = number; at >= first; at--) {
-      await rm(join(place.directory, fileName(owner, at)), { force: true })
+      await rm(join(paths.directory, fileName(owner, at)), { force: true })
     }
   }
-  /** Calls of `retain` from now on run after `work`. */
+  /** Queues `work`. Later calls of `retain` run after it. */
   const afterAllOf = (owner: string, work: () => Promise<void>): Promise<void> => {
-    assert(ownerPattern.test(owner), `owner of chunks is a plain name: ${owner}`)
+    assert(ownerPattern.test(owner), `a chunk owner must be a plain name: ${owner}`)
     waiting.delete(owner)
     return oneAtATime(work)
   }
   const list = async (): Promise<string[]> => {
-    const names = await readdir(place.directory)
+    const names = await readdir(paths.directory)
     return [...new Set(names.map((name) => name.replace(/~.*/s, '')))]
   }
   return {
     async retain(owner, hashes) {
-      assert(ownerPattern.test(owner), `owner of chunks is a plain name: ${owner}`)
+      assert(ownerPattern.test(owner), `a chunk owner must be a plain name: ${owner}`)
       let group = waiting.get(owner)
       if (!group) {
         const own = new Set<Hash>()
@@ -122,22 +122,22 @@ export function openChunkOwners(place: { directory: string; partial: string }): 
     narrow: (owner, hashes) =>
       afterAllOf(owner, async () => {
         const number = await findLast(owner)
-        remembered.delete(owner)
-        const kept = new Set<Hash>()
+        cache.delete(owner)
+        const retained = new Set<Hash>()
         for (let at = 1; at <= number; at++) {
           for (const hash of (await read(fileName(owner, at))) ?? []) {
-            if (hashes.has(hash)) kept.add(hash)
+            if (hashes.has(hash)) retained.add(hash)
           }
         }
-        if (kept.size > 0) await replace(fileName(owner, 1), kept)
-        await removeDownTo(owner, kept.size > 0 ? 2 : 1)
+        if (retained.size > 0) await replace(fileName(owner, 1), retained)
+        await removeDownTo(owner, retained.size > 0 ? 2 : 1)
       }),
     release: (owner) => afterAllOf(owner, () => removeDownTo(owner, 1)),
     list,
     readAll: () =>
       oneAtATime(async () => {
         const retained = new Set<Hash>()
-        for (const name of await readdir(place.directory)) {
+        for (const name of await readdir(paths.directory)) {
           for (const hash of (await read(name)) ?? []) retained.add(hash)
         }
         return retained
@@ -149,7 +149,7 @@ function fileName(owner: string, number: number): string {
   return number === 1 ? owner : `${owner}~${number}`
 }
 
-async function isThere(path: string): Promise<boolean> {
+async function exists(path: string): Promise<boolean> {
   try {
     await stat(path)
     return true
@@ -159,14 +159,14 @@ async function isThere(path: string): Promise<boolean> {
   }
 }
 
-function hashesIn(text: string, place: { directory: string }, name: string): Set<Hash> {
+function hashesIn(text: string, paths: { directory: string }, name: string): Set<Hash> {
   const hashes = new Set<Hash>()
   for (const line of text.split('\n')) {
     if (line === '') continue
     const hash = parseHash(line)
     if (!hash) {
-      const what = `${join(place.directory, name)} is damaged: expected chunk hashes, a line each`
-      throw new StagingError('SPOOL_BROKEN', `${what}; remove it if job ${name} is over`)
+      const what = `${join(paths.directory, name)} is corrupt: expected one chunk hash per line`
+      throw new StagingError('SPOOL_BROKEN', `${what}; remove it if job ${name} has finished`)
     }
     hashes.add(hash)
   }

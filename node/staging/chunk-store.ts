@@ -1,12 +1,11 @@
-// Stores the chunks of files by their hashes: `chunks/<2 hex>/<hash>`, one file a chunk, whole or
-// absent.
+// Stores file chunks by hash in `chunks/<2 hex>/<hash>`, one file per chunk, complete or absent.
 //
-// Invariants: a chunk appears by rename, after its hash was checked. It is checked again when it is
-// read, unless this process did so minutes ago and the file is unchanged. A corrupt one is removed
-// and counts as missing. So a power failure costs a transfer and never gives a wrong byte, and
-// chunks need no sync. Their bytes stay within bytesMax. The garbage collection takes no chunk that
-// an owner retains, that is in use, or that was used within the grace time. One process owns the
-// directory.
+// Invariants: a chunk is renamed into place after its hash has been verified. It is verified again
+// on reading, unless this process did so minutes ago and the file is unchanged. A corrupt chunk is
+// removed and treated as missing. A power failure therefore costs a transfer but never yields wrong
+// data, and chunks need no sync. The total size stays within bytesMax. Garbage collection never
+// removes a chunk that is retained, is in use, or was used within the grace period. One process
+// owns the directory.
 
 import { statSync, unlinkSync } from 'node:fs'
 import {
@@ -25,12 +24,8 @@ import { assert } from '../../protocol/base/assert.ts'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import { parseHash, type Hash } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
-import { divUp, formatBytes } from '../../protocol/base/units.ts'
-import {
-  chunkLength,
-  chunksPerTreeMax,
-  type ManifestFile,
-} from '../../protocol/rules/jobs/manifest.ts'
+import { formatBytes } from '../../protocol/base/units.ts'
+import type { ManifestFile } from '../../protocol/rules/jobs/manifest.ts'
 import { clock } from '../system/clock.ts'
 import { codeOf } from '../system/failure.ts'
 import { openCheckedChunks, type CheckedChunks } from './checked-chunks.ts'
@@ -38,13 +33,14 @@ import { openChunkOwners } from './chunk-owners.ts'
 import { readAll, writeAll } from './confined.ts'
 import { inParallel, openBufferPool, type BufferPool } from './parallel.ts'
 import type { KeepChunk, KeptChunk, ReadChunk, TouchChunk, TouchedChunk } from './small-chunks.ts'
+import { smallChunkBytes, splitFile } from './split-file.ts'
 import { spoolFull, StagingError, writeError } from './staging-error.ts'
 
 export interface ChunkStoreOptions {
   readonly directory: string
-  /** Most bytes in chunks. */
+  /** Maximum total size of the chunks. */
   readonly bytesMax: number
-  /** How long a chunk that nobody retains stays after it was last asked about. Default one hour. */
+  /** How long an unretained chunk is kept after its last use. The default is one hour. */
   readonly graceMs?: number
   readonly now?: () => number
 }
@@ -53,65 +49,63 @@ export interface ChunkStoreUsage {
   readonly bytes: number
   readonly bytesMax: number
   readonly chunks: number
-  /** Chunks found corrupt, and removed, since the start. */
+  /** Number of corrupt chunks found and removed since startup. */
   readonly corrupt: number
 }
 
 export interface ChunkStore {
-  /** Whether the chunk is here. Only reading it shows whether its bytes are right. */
+  /** Returns whether the chunk exists. Its contents are verified only when it is read. */
   has(hash: Hash): Promise<boolean>
-  /** The chunks (hash → length) that are not here, or have another length. */
+  /** Returns the chunks (hash → length) that are missing or have a different length. */
   missing(chunks: ReadonlyMap<Hash, number>): Promise<Map<Hash, number>>
-  /** The chunk's bytes, checked; undefined when missing or corrupt. */
+  /** Returns the chunk's verified bytes, or undefined if it is missing or corrupt. */
   read(hash: Hash): Promise<Buffer | undefined>
-  /** Many small chunks at a time. Of one that is not small, or not right, `read` knows more. */
+  /** Reads many small chunks. For an undefined result, the caller must fall back to `read`. */
   readSmall(hashes: readonly Hash[]): Promise<readonly (Uint8Array | undefined)[]>
-  /** As `read`, into the beginning of `buffer` (limits.chunkBytes long); gives the length. */
+  /** Like `read`, but fills `buffer` (limits.chunkBytes long) and returns the length. */
   readInto(hash: Hash, buffer: Buffer): Promise<number | undefined>
-  /** Where a retained chunk lies, for who reads it by himself and checks it. */
+  /** Returns the path of a retained chunk, for callers that read and verify it themselves. */
   fileOf(hash: Hash): string
-  /** Frees room if this does not fit. @throws SPOOL_FULL if it still does not */
+  /** Collects garbage if this size does not fit. @throws SPOOL_FULL if it still does not */
   demandRoom(sizeBytes: number): Promise<void>
   /** Stores a chunk. @throws CHUNK_MISMATCH, SPOOL_FULL */
   put(hash: Hash, bytes: Uint8Array): Promise<void>
   /** Stores a regular file's chunks. @throws FILE_CHANGED, SPOOL_FULL, PATH_REFUSED */
   addFile(source: string | FileHandle, path: string): Promise<ManifestFile>
-  /** Keeps these chunks, beside those the owner has, until `release`. */
+  /** Adds these chunks to those that the owner retains, until `release`. */
   retain(owner: string, hashes: Iterable<Hash>): Promise<void>
-  /** Keeps only these of the owner's chunks. */
+  /** Releases all of the owner's chunks except these. */
   narrow(owner: string, hashes: ReadonlySet<Hash>): Promise<void>
   release(owner: string): Promise<void>
   owners(): Promise<string[]>
-  /** Removes chunks that no owner retains and that were not used within the grace time. */
+  /** Removes chunks that no owner retains and that were not used within the grace period. */
   gc(): Promise<{ readonly chunks: number; readonly bytes: number }>
   usage(): ChunkStoreUsage
-  /** From now on `keeper` looks for chunks and writes small ones, as long as it can. */
-  keepSmallBy(keeper: SmallKeeper): void
-  /** Chunk-sized buffers for all who stage files with this store. */
+  /** Delegates chunk lookups and the I/O of small chunks to `worker`, while it is available. */
+  keepSmallBy(worker: SmallKeeper): void
+  /** Chunk-sized buffers, shared by all staging that uses this store. */
   readonly buffers: BufferPool
 }
 
-/** An answer of undefined: the store does it itself. */
+/** If a method returns undefined, the store performs the operation itself. */
 export interface SmallKeeper {
   keep(request: KeepChunk): Promise<KeptChunk | undefined>
   touch(request: TouchChunk): Promise<TouchedChunk | undefined>
-  /** Also undefined when it is missing, damaged or large. */
+  /** Also returns undefined if the chunk is missing, corrupt or large. */
   read(request: ReadChunk): Promise<Uint8Array | undefined>
 }
 
 const graceMsDefault = 3_600_000
-/** A chunk that is used often gets a new time only after this part of the grace time. */
-const stampPart = 10
+/** A chunk's timestamp is refreshed at most this many times per grace period. */
+const stampsPerGrace = 10
 const stampedMax = 10_000
-/** They travel to the thread for small files together. */
-const touchedAtOnce = 512
+/** Number of lookups sent to the small-file thread in one batch. */
+const touchBatchSize = 512
 const buffersCount = 4
-/** Below this size an own buffer is cheaper than waiting for a lent one. */
-const smallBytes = 64 * 1024
 const noFollow = constants.O_RDONLY | constants.O_NOFOLLOW
 
 export async function openChunkStore(options: ChunkStoreOptions): Promise<ChunkStore> {
-  assert(options.bytesMax > 0, 'a chunk store has room')
+  assert(options.bytesMax > 0, 'a chunk store must have a positive capacity')
   const store = new DirectoryChunkStore(options)
   await store.start()
   return store
@@ -137,14 +131,14 @@ class DirectoryChunkStore implements ChunkStore {
   #corrupt = 0
   #partialNumber = 0
   readonly #writing = new Map<Hash, Promise<void>>()
-  /** Chunks that got a new time lately, the oldest first. They need no new one. */
+  /** Chunks whose timestamp was refreshed recently and needs no update, oldest first. */
   readonly #stamped = new Map<Hash, Stamped>()
   readonly #checked: CheckedChunks
-  /** How many calls use a chunk now. */
+  /** Number of calls currently using each chunk. */
   readonly #busy = new Map<Hash, number>()
-  /** Chunks that were used while garbage is collected. */
+  /** Chunks that were used during the current garbage collection. */
   #spared: Set<Hash> | undefined
-  #keeper: SmallKeeper | undefined
+  #worker: SmallKeeper | undefined
   #collecting: Promise<{ chunks: number; bytes: number }> | undefined
 
   constructor(options: ChunkStoreOptions) {
@@ -152,14 +146,14 @@ class DirectoryChunkStore implements ChunkStore {
     this.#now = options.now ?? (() => clock.now())
     this.#checked = openCheckedChunks(this.#now)
     this.#graceMs = options.graceMs ?? graceMsDefault
-    this.#stampMs = this.#graceMs / stampPart
+    this.#stampMs = this.#graceMs / stampsPerGrace
     this.#chunks = join(options.directory, 'chunks')
     this.#partial = join(options.directory, 'partial')
     const directory = join(options.directory, 'owners')
     this.#owners = openChunkOwners({ directory, partial: this.#partial })
   }
 
-  /** Removes what a crash left half-done and counts what there is. */
+  /** Removes incomplete files left by a crash and counts the existing chunks. */
   async start(): Promise<void> {
     await rm(this.#partial, { recursive: true, force: true })
     for (const name of ['chunks', 'partial', 'owners']) {
@@ -177,7 +171,7 @@ class DirectoryChunkStore implements ChunkStore {
 
   async missing(chunks: ReadonlyMap<Hash, number>): Promise<Map<Hash, number>> {
     const missing = new Map<Hash, number>()
-    await inParallel(chunks, touchedAtOnce, async ([hash, length]) => {
+    await inParallel(chunks, touchBatchSize, async ([hash, length]) => {
       if ((await this.#touch(hash))?.size !== length) missing.set(hash, length)
     })
     return missing
@@ -190,7 +184,7 @@ class DirectoryChunkStore implements ChunkStore {
   readSmall(hashes: readonly Hash[]): Promise<readonly (Uint8Array | undefined)[]> {
     return Promise.all(
       hashes.map((hash) =>
-        this.#using(hash, async () => this.#keeper?.read({ path: this.fileOf(hash), hash })),
+        this.#using(hash, async () => this.#worker?.read({ path: this.fileOf(hash), hash })),
       ),
     )
   }
@@ -207,21 +201,20 @@ class DirectoryChunkStore implements ChunkStore {
 
   async put(hash: Hash, bytes: Uint8Array): Promise<void> {
     if (bytes.length === 0 || bytes.length > limits.chunkBytes || sha256Hex(bytes) !== hash) {
-      const expected = `1 to ${limits.chunkBytes} bytes of hash ${hash}`
-      throw new StagingError('CHUNK_MISMATCH', `expected ${expected}, got ${bytes.length} others`)
+      const expected = `1 to ${limits.chunkBytes} bytes with hash ${hash}`
+      throw new StagingError(
+        'CHUNK_MISMATCH',
+        `expected ${expected}, got ${bytes.length} bytes that do not match`,
+      )
     }
     await this.#putChecked(hash, bytes)
   }
 
-  async addFile(source: string | FileHandle, path: string): Promise<ManifestFile> {
-    if (typeof source !== 'string') return this.#addHandle(source, path)
-    // Not blocking: opening a fifo must not wait for a writer.
-    const file = await open(source, noFollow | constants.O_NONBLOCK | constants.O_NOCTTY)
-    try {
-      return await this.#addHandle(file, path)
-    } finally {
-      await file.close()
-    }
+  addFile(source: string | FileHandle, path: string): Promise<ManifestFile> {
+    return splitFile(source, path, {
+      buffers: this.buffers,
+      put: (hash, bytes) => this.#putChecked(hash, bytes),
+    })
   }
 
   async retain(owner: string, hashes: Iterable<Hash>): Promise<void> {
@@ -248,7 +241,7 @@ class DirectoryChunkStore implements ChunkStore {
 
   gc(): Promise<{ readonly chunks: number; readonly bytes: number }> {
     if (this.#collecting) return this.#collecting
-    // From now on a chunk that is used or retained is spared. Earlier owners are read below.
+    // From now on, used or retained chunks are spared. Earlier owners are read by `#collect`.
     this.#spared = new Set()
     this.#collecting = this.#collect(this.#spared).finally(() => {
       this.#collecting = undefined
@@ -262,8 +255,8 @@ class DirectoryChunkStore implements ChunkStore {
     return { bytes: this.#bytes, bytesMax, chunks: this.#count, corrupt: this.#corrupt }
   }
 
-  keepSmallBy(keeper: SmallKeeper): void {
-    this.#keeper = keeper
+  keepSmallBy(worker: SmallKeeper): void {
+    this.#worker = worker
   }
 
   #fits(sizeBytes: number): boolean {
@@ -272,7 +265,7 @@ class DirectoryChunkStore implements ChunkStore {
 
   #full(sizeBytes: number): StagingError {
     const { bytesMax, directory } = this.#options
-    const limit = `its ${formatBytes(bytesMax)} (${formatBytes(this.#bytes)} are taken)`
+    const limit = `its limit of ${formatBytes(bytesMax)} (${formatBytes(this.#bytes)} in use)`
     return spoolFull(directory, { sizeBytes, limit })
   }
 
@@ -280,7 +273,7 @@ class DirectoryChunkStore implements ChunkStore {
     return join(this.#chunks, hash.slice(0, 2), hash)
   }
 
-  /** Protects a chunk from the garbage collection until `work` is over. */
+  /** Protects a chunk from garbage collection until `work` completes. */
   async #using<T>(hash: Hash, work: () => Promise<T>): Promise<T> {
     this.#spared?.add(hash)
     this.#busy.set(hash, (this.#busy.get(hash) ?? 0) + 1)
@@ -294,14 +287,14 @@ class DirectoryChunkStore implements ChunkStore {
     }
   }
 
-  /** The chunk's file, with a new time; undefined when it is not here. */
+  /** Refreshes a chunk's timestamp. Returns its size and inode, or undefined if it is missing. */
   #touch(hash: Hash): Promise<{ size: number; ino: number } | undefined> {
     return this.#using(hash, async () => {
       const path = this.fileOf(hash)
       const atMs = this.#now()
       const stamped = this.#stamped.get(hash)
       if (stamped && Math.abs(atMs - stamped.atMs) < this.#stampMs) return stamped
-      const known = await this.#keeper?.touch({ path, atMs })
+      const known = await this.#worker?.touch({ path, atMs })
       if (known?.size === -1) return undefined
       try {
         const { size, ino } = known ?? (await stat(path))
@@ -322,7 +315,7 @@ class DirectoryChunkStore implements ChunkStore {
     if (this.#stamped.size > stampedMax && oldest) this.#stamped.delete(oldest)
   }
 
-  #readChecked(hash: Hash, room: (sizeBytes: number) => Buffer): Promise<Buffer | undefined> {
+  #readChecked(hash: Hash, allocate: (sizeBytes: number) => Buffer): Promise<Buffer | undefined> {
     return this.#using(hash, async () => {
       await this.#writing.get(hash)?.catch(() => undefined)
       let file: FileHandle
@@ -335,11 +328,11 @@ class DirectoryChunkStore implements ChunkStore {
       try {
         const found = await file.stat()
         const { size } = found
-        const bytes = size > 0 && size <= limits.chunkBytes ? room(size) : undefined
+        const bytes = size > 0 && size <= limits.chunkBytes ? allocate(size) : undefined
         if (bytes && (await readAll(file, bytes, 0)) === size) {
           if (this.#checked.has(hash, found)) return bytes
           if (sha256Hex(bytes) === hash) {
-            if (size > smallBytes) this.#checked.add(hash, found)
+            if (size > smallChunkBytes) this.#checked.add(hash, found)
             return bytes
           }
         }
@@ -351,7 +344,7 @@ class DirectoryChunkStore implements ChunkStore {
     })
   }
 
-  /** Synchronous, and only for this very file, because a good copy may have replaced it. */
+  /** Runs synchronously and checks the inode, because a good copy may have replaced the file. */
   #removeCorrupt(hash: Hash, ino: number): void {
     const path = this.fileOf(hash)
     const found = statSync(path, { throwIfNoEntry: false })
@@ -364,8 +357,8 @@ class DirectoryChunkStore implements ChunkStore {
   }
 
   async #putChecked(hash: Hash, bytes: Uint8Array): Promise<void> {
-    const begun = this.#writing.get(hash)
-    if (begun) return begun
+    const inProgress = this.#writing.get(hash)
+    if (inProgress) return inProgress
     const writing = this.#using(hash, () => this.#write(hash, bytes)).finally(() => {
       this.#writing.delete(hash)
     })
@@ -373,27 +366,27 @@ class DirectoryChunkStore implements ChunkStore {
     return writing
   }
 
-  /** False: nothing was done. */
+  /** Writes a small chunk through the worker. Returns false if nothing was written. */
   async #writeSmall(hash: Hash, bytes: Uint8Array): Promise<boolean> {
     const size = bytes.length
     const isKnown = this.#stamped.has(hash)
-    if (!this.#keeper || isKnown || size > smallBytes || !this.#fits(size)) return false
-    // Counted before it is written, as below.
+    if (!this.#worker || isKnown || size > smallChunkBytes || !this.#fits(size)) return false
+    // The chunk is counted before it is written, as in `#write`.
     this.#bytes += size
     this.#count++
     const [path, atMs] = [this.fileOf(hash), this.#now()]
     const partial = join(this.#partial, String(this.#partialNumber++))
-    // A part of a larger buffer would take all of that to the other thread.
+    // Posting a view would copy its entire underlying buffer to the other thread.
     const own = size === bytes.buffer.byteLength ? bytes : new Uint8Array(bytes)
-    const asked = { path, partial, bytes: own, atMs }
-    const kept = await this.#keeper.keep(asked).catch(() => undefined)
-    if (!kept?.isNew) {
+    const request = { path, partial, bytes: own, atMs }
+    const stored = await this.#worker.keep(request).catch(() => undefined)
+    if (!stored?.isNew) {
       this.#bytes -= size
       this.#count--
     }
-    if (kept) this.#noteStamped(hash, { size, ino: kept.ino, atMs })
+    if (stored) this.#noteStamped(hash, { size, ino: stored.ino, atMs })
     else await rm(partial, { force: true })
-    return kept !== undefined
+    return stored !== undefined
   }
 
   async #write(hash: Hash, bytes: Uint8Array): Promise<void> {
@@ -403,7 +396,7 @@ class DirectoryChunkStore implements ChunkStore {
     if (found) this.#removeCorrupt(hash, found.ino)
     if (!this.#fits(bytes.length)) await this.demandRoom(bytes.length)
     if (!this.#fits(bytes.length)) throw this.#full(bytes.length)
-    // Counted before they are written, so that chunks written together stay in the quota.
+    // Counting before the write keeps concurrent writes within the quota.
     this.#bytes += bytes.length
     this.#count++
     const partial = join(this.#partial, String(this.#partialNumber++))
@@ -430,37 +423,6 @@ class DirectoryChunkStore implements ChunkStore {
     }
   }
 
-  async #addHandle(file: FileHandle, path: string): Promise<ManifestFile> {
-    const before = await file.stat({ bigint: true })
-    if (!before.isFile()) {
-      throw new StagingError('PATH_REFUSED', `${path} is not a regular file; leave it out`)
-    }
-    const sizeBytes = Number(before.size)
-    const sizeBytesMax = chunksPerTreeMax * limits.chunkBytes
-    if (sizeBytes > sizeBytesMax) {
-      const limit = `${formatBytes(sizeBytes)}, a tree takes ${formatBytes(sizeBytesMax)}`
-      throw new StagingError('TREE_TOO_LARGE', `${path} has ${limit}`)
-    }
-    const chunks: Hash[] = []
-    chunks.length = divUp(sizeBytes, limits.chunkBytes)
-    const changed = new StagingError('FILE_CHANGED', `${path} changed while it was read; try again`)
-    const add = async (index: number, buffer: Buffer): Promise<void> => {
-      const bytes = buffer.subarray(0, chunkLength(sizeBytes, index))
-      if ((await readAll(file, bytes, index * limits.chunkBytes)) < bytes.length) throw changed
-      const hash = sha256Hex(bytes)
-      await this.#putChecked(hash, bytes)
-      chunks[index] = hash
-    }
-    await inParallel(chunks.keys(), 2, (index) =>
-      sizeBytes <= smallBytes
-        ? add(index, Buffer.allocUnsafe(sizeBytes))
-        : this.buffers.lend((buffer) => add(index, buffer)),
-    )
-    const after = await file.stat({ bigint: true })
-    if (after.size !== before.size || after.mtimeNs !== before.mtimeNs) throw changed
-    return { path, executable: (before.mode & 0o100n) === 0n ? 0 : 1, sizeBytes, chunks }
-  }
-
   async #collect(spared: Set<Hash>): Promise<{ chunks: number; bytes: number }> {
     const retained = await this.#owners.readAll()
     const removed = { chunks: 0, bytes: 0 }
@@ -471,7 +433,7 @@ class DirectoryChunkStore implements ChunkStore {
       if (!found) return
       const { size, mtimeMs } = found
       if (mtimeMs > untouchedSinceMs || spared.has(hash) || this.#busy.has(hash)) return
-      // Synchronous, so that no call can begin to use the chunk after the check.
+      // The unlink is synchronous, so that no call can start using the chunk after the check.
       unlinkSync(path)
       this.#stamped.delete(hash)
       this.#bytes -= size
@@ -501,7 +463,7 @@ async function writeFile(path: string, bytes: Uint8Array, atMs: number): Promise
   const file = await open(path, 'wx', 0o600)
   try {
     await writeAll(file, bytes, 0)
-    // A clock that counts in ticks would give the same time to a change right after this.
+    // With the kernel's coarse clock, an immediate modification would get the same timestamp.
     await file.utimes(atMs / 1000, atMs / 1000)
   } finally {
     await file.close()

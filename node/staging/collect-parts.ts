@@ -1,5 +1,5 @@
-// Collects thousands of results of one task: the thread for small files reads them part by part,
-// and each part is stored before the next one is asked for. Larger files are read here.
+// Collects thousands of result files of one task. The small-file thread reads them in parts, and
+// each part is stored before the next one is requested. Larger files are read in this thread.
 
 import type { FileHandle } from 'node:fs/promises'
 import { codeOf } from '../system/failure.ts'
@@ -10,14 +10,14 @@ import type { SmallFiles } from './small-files-thread.ts'
 import { openTreeBuilder, type TreeBuilder } from './tree-builder.ts'
 
 export interface CollectParts extends Collection, Omit<CollectPart, 'walk' | 'isOver'> {
-  /** The task's. */
+  /** The task's directory. */
   readonly directory: FileHandle
 }
 
 let walks = 0
 
 /**
- * Undefined: left to the thorough way.
+ * Returns undefined if the caller must use the general path (collect.ts).
  * @throws TREE_TOO_LARGE, SPOOL_FULL
  */
 export async function collectParts(
@@ -26,27 +26,27 @@ export async function collectParts(
 ): Promise<Collected | undefined> {
   const { tranche, task, patterns, directory, store, signal } = options
   const builder = openTreeBuilder(options)
-  const asked = { walk: walks++, tranche, task, patterns }
+  const request = { walk: walks++, tranche, task, patterns }
   try {
     for (;;) {
       signal?.throwIfAborted()
-      const part = await small.part(asked)
+      const part = await small.part(request)
       if (!part) return undefined
       await Promise.all(Array.from(part.chunks, ([hash, bytes]) => store.put(hash, bytes)))
       for (const file of part.files) builder.stored(file)
       for (const path of part.directories) builder.emptyDirectory(path)
       for (const file of part.large) {
-        if (!(await takeLarge(builder, directory, file))) return undefined
+        if (!(await addLarge(builder, directory, file))) return undefined
       }
       if (part.missing) return await storeCollected(builder, part.missing, options)
     }
   } finally {
-    await small.part({ ...asked, isOver: true })
+    await small.part({ ...request, isOver: true })
   }
 }
 
-/** False: something else is there now. */
-async function takeLarge(
+/** Adds a large file to the tree. Returns false if it is no longer a regular file. */
+async function addLarge(
   builder: TreeBuilder,
   root: FileHandle,
   { path, names }: { readonly path: string; readonly names: readonly string[] },

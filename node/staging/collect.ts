@@ -1,6 +1,6 @@
 // Collects the results of a task: the files that match its output patterns become a tree in the
-// chunk store. No link that a job makes leads out of its directory (walk.ts). Our own `.gridnode`
-// is no output, but a link to a file in it may be.
+// chunk store. No link that a job creates is followed out of its directory (walk.ts). `.gridnode`
+// is not an output, but a link to a file in it may be.
 
 import type { Stats } from 'node:fs'
 import type { FileHandle } from 'node:fs/promises'
@@ -25,18 +25,20 @@ import { openTreeBuilder, type BuiltTree, type TreeBuilder } from './tree-builde
 import { walkTree } from './walk.ts'
 
 export interface CollectOptions {
-  /** Retains the tree's chunks. */
+  /** The owner that retains the tree's chunks. */
   readonly owner: string
-  /** The limit for new and changed files. */
+  /** Size limit for new and changed files. */
   readonly bytesMax: number
   readonly signal?: AbortSignal | undefined
-  /** Also takes the standard streams, as files `stdout` and `stderr` in place of the job's own. */
+  /**
+   * Also collects the standard streams as `stdout` and `stderr`, replacing files of those names.
+   */
   readonly streams?: boolean
-  /** Whether the tree has file times and symbolic links. */
+  /** Whether the tree includes file times and symbolic links. */
   readonly attributes?: boolean
   /** Loads the files that the task started with. Not called for a small tree. */
   readonly inputs?: () => Promise<Manifest>
-  /** Inputs that have not changed may be left out of the tree. */
+  /** Allows unchanged inputs to be omitted from the tree. */
   readonly isChangedOnly?: boolean
   /** The path under which the task saw its directory, if its owner can receive links. */
   readonly seenAt?: string | undefined
@@ -44,11 +46,11 @@ export interface CollectOptions {
 
 export interface Collected extends BuiltTree {
   readonly treeHash: Hash
-  /** Patterns that matched nothing, as they were given. */
+  /** The original text of the patterns that matched nothing. */
   readonly missing: readonly string[]
 }
 
-/** A collection that was begun: where its files go, and what they are compared with. */
+/** A collection in progress: the store for its files, and the inputs to compare them with. */
 export interface Collection extends Omit<CollectOptions, 'inputs'> {
   readonly store: ChunkStore
   readonly inputs?: Manifest | undefined
@@ -62,35 +64,35 @@ export async function collectTree(
 ): Promise<Collected> {
   const { signal, seenAt, streams = false } = options
   const builder = openTreeBuilder(options)
-  const wanted = openWanted(patterns, streams)
-  const tops = [await realPathOf(root), ...(seenAt === undefined ? [] : [seenAt])]
-  // Without patterns there is nothing to look for.
+  const filter = openWanted(patterns, streams)
+  const roots = [await realPathOf(root), ...(seenAt === undefined ? [] : [seenAt])]
+  // Without patterns, the directory need not be searched.
   if (patterns.length > 0)
     await walkTree({
       root,
       prefix: '',
-      enters: wanted.enters,
+      enters: filter.enters,
       takes: (path, kind) =>
-        wanted.takes(path, kind) || (kind === 'file' && wanted.isShadowed(path)),
+        filter.takes(path, kind) || (kind === 'file' && filter.isShadowed(path)),
       async file(path, handle, stats) {
-        if (wanted.isShadowed(path)) return noteShadowed(builder, options, { path, stats })
+        if (filter.isShadowed(path)) return noteShadowed(builder, options, { path, stats })
         await builder.file(path, handle, stats)
-        wanted.note(path, 'file')
+        filter.note(path, 'file')
       },
       emptyDirectory(path) {
         builder.emptyDirectory(path)
-        wanted.note(path, 'directory')
+        filter.note(path, 'directory')
       },
       link(path, content) {
-        const link = { path, target: portableTarget(path, content, tops) }
-        if (!wanted.takes(path, 'file') || exceedsBytes(link.target, limits.pathBytes)) return false
+        const link = { path, target: portableTarget(path, content, roots) }
+        if (!filter.takes(path, 'file') || exceedsBytes(link.target, limits.pathBytes)) return false
         return builder.link(link) || (seenAt !== undefined && linkDestination(link) !== undefined)
       },
       problem: (problem) => builder.problem(problem),
       signal,
     })
-  if (streams) for (const name of await takeStreams(root, builder)) wanted.note(name, 'file')
-  return storeCollected(builder, wanted.missing(), options)
+  if (streams) for (const name of await addStreams(root, builder)) filter.note(name, 'file')
+  return storeCollected(builder, filter.missing(), options)
 }
 
 /** @throws TREE_TOO_LARGE, SPOOL_FULL */
@@ -104,13 +106,17 @@ export async function storeCollected(
   return { ...built, manifest, missing, treeHash: await storeTree(store, manifest, owner) }
 }
 
-/** An absolute link into the task's directory becomes relative, so that it holds at other sites. */
-function portableTarget(path: string, target: string, tops: readonly string[]): string {
-  const top = target.startsWith('/') ? tops.find((one) => isWithin(target, one)) : undefined
+/**
+ * Makes an absolute link into the task's directory relative, so that it is valid at other sites.
+ */
+function portableTarget(path: string, target: string, roots: readonly string[]): string {
+  const top = target.startsWith('/') ? roots.find((one) => isWithin(target, one)) : undefined
   return top === undefined ? target : relative(dirname(join(top, path)), target) || '.'
 }
 
-/** An input of that name, such as a fetched log of an earlier job, is no lost result. */
+/**
+ * Reports a file that a stream replaces, unless it is an input such as the log of an earlier job.
+ */
 function noteShadowed(
   builder: TreeBuilder,
   { inputs }: Collection,
@@ -120,9 +126,9 @@ function noteShadowed(
   builder.problem({ path, reason: 'stream_name', problem: 'has the name of a standard stream' })
 }
 
-/** The streams that the scheduler has written: the names of those that are there. */
-async function takeStreams(root: FileHandle, builder: TreeBuilder): Promise<string[]> {
-  const taken: string[] = []
+/** Adds the streams that the scheduler has written, and returns the names of those that exist. */
+async function addStreams(root: FileHandle, builder: TreeBuilder): Promise<string[]> {
+  const added: string[] = []
   await unlessReplaced(async () => {
     await using own = await openDirectory(root, reservedName)
     for (const name of streamNames) {
@@ -131,14 +137,17 @@ async function takeStreams(root: FileHandle, builder: TreeBuilder): Promise<stri
         const stats = await found.stat()
         if (!stats.isFile()) return
         await builder.file(name, found, stats)
-        taken.push(name)
+        added.push(name)
       })
     }
   })
-  return taken
+  return added
 }
 
-/** A job may have replaced our directory, or files in it, by a link or a file. */
+/**
+ * Ignores the errors caused by a job that replaced `.gridnode`, or files in it, with a link or
+ * file.
+ */
 async function unlessReplaced(work: () => Promise<void>): Promise<void> {
   try {
     await work()

@@ -1,74 +1,76 @@
-// Opens files below a directory without ever leaving it, even if a hostile job replaces directories
-// by links meanwhile. Every step goes from an open handle by one name, and follows no link. Node
-// has no openat(2); on Linux `/proc/self/fd/<n>/<name>` does the same.
+// Opens files below a directory without ever leaving it, even if a hostile job concurrently
+// replaces directories with links. Each step resolves one name from an open handle and follows no
+// link. Node has no openat(2); on Linux, `/proc/self/fd/<n>/<name>` is equivalent.
 //
-// Invariant: only `openRoot`, `openNamed` and `openFollowing` follow links. A caller of the last
-// one must ask `isWithin`.
+// Invariant: only `openRoot`, `openNamed` and `openFollowing` follow links. A caller of
+// `openFollowing` must check the result with `isWithin`.
 
 import { constants, mkdir, open, readlink, unlink, type FileHandle } from 'node:fs/promises'
 import { assert } from '../../protocol/base/assert.ts'
 import { codeOf } from '../system/failure.ts'
 
-/** Linux, all architectures we ship for: a handle that names a file without opening it. */
+/**
+ * Yields a handle that refers to a file without opening it. Valid on all supported architectures.
+ */
 export const O_PATH = 0o10000000
 const { O_CREAT, O_DIRECTORY, O_EXCL, O_NOCTTY } = constants
 const { O_NOFOLLOW, O_NONBLOCK, O_RDONLY, O_WRONLY } = constants
 
-/** By a file handle or a descriptor. */
+/** A file handle or a raw descriptor. */
 export interface Opened {
   readonly fd: number
 }
 
-/** The path of `name` seen from an open directory. */
+/** Returns the path of `name` relative to an open directory. */
 export function below(directory: Opened, name: string): string
 export function below(directory: Opened, name: string | Buffer): string | Buffer
 export function below(directory: Opened, name: string | Buffer): string | Buffer {
   const text = typeof name === 'string' ? name : name.toString('latin1')
-  assert(!/^\.{0,2}$|[/\0]/.test(text), 'one plain name is followed at a time')
+  assert(!/^\.{0,2}$|[/\0]/.test(text), 'a path must be resolved one plain name at a time')
   if (typeof name === 'string') return `${pathOf(directory)}/${name}`
   return Buffer.concat([Buffer.from(`${pathOf(directory)}/`), name])
 }
 
-/** A path to what is open under this handle, wherever it has been moved. */
+/** Returns a path to the file behind this handle, even if it has been moved. */
 export function pathOf(handle: Opened): string {
   return `/proc/self/fd/${handle.fd}`
 }
 
-/** A directory that the operator named; links on the way are followed. */
+/** Opens a directory that the operator specified, following links. */
 export function openRoot(path: string): Promise<FileHandle> {
   return open(path, O_PATH | O_DIRECTORY)
 }
 
-/** Whatever the user named, links followed; only a name for it, not opened. */
+/** Returns an O_PATH handle for a path that the user specified, following links. */
 export function openNamed(path: string): Promise<FileHandle> {
   return open(path, O_PATH)
 }
 
-/** Whatever `name` is, a link included, without opening it (a fifo or device stays untouched). */
+/** Returns an O_PATH handle for `name`, even if it is a link. A fifo or device is not opened. */
 export function openAny(directory: FileHandle, name: string | Buffer): Promise<FileHandle> {
   return open(below(directory, name), O_PATH | O_NOFOLLOW)
 }
 
-/** What the link `name` leads to, anywhere; only a name for it, not opened. */
+/** Returns an O_PATH handle for the target of the link `name`, which may be anywhere. */
 export function openFollowing(directory: FileHandle, name: string | Buffer): Promise<FileHandle> {
   return open(below(directory, name), O_PATH)
 }
 
-/** Opens for reading what a handle names. The caller has seen that it is a regular file. */
+/** Opens the file behind a handle for reading. The caller must have checked that it is regular. */
 export function reopenForReading(handle: FileHandle): Promise<FileHandle> {
   return open(pathOf(handle), O_RDONLY | O_NONBLOCK | O_NOCTTY)
 }
 
-/** ENOTDIR when `name` is a link or a file, ENOENT when there is nothing. */
+/** Fails with ENOTDIR if `name` is a link or a file, and with ENOENT if it does not exist. */
 export function openDirectory(directory: FileHandle, name: string | Buffer): Promise<FileHandle> {
   return open(below(directory, name), O_PATH | O_DIRECTORY | O_NOFOLLOW)
 }
 
-/** As `openDirectory`, making it when there is nothing; `onMade` is called then. */
+/** Like `openDirectory`, but creates a missing directory and then calls `onCreated`. */
 export async function makeDirectory(
   directory: FileHandle,
   name: string,
-  onMade?: () => void,
+  onCreated?: () => void,
 ): Promise<FileHandle> {
   try {
     return await openDirectory(directory, name)
@@ -77,14 +79,16 @@ export async function makeDirectory(
   }
   try {
     await mkdir(below(directory, name), 0o755)
-    onMade?.()
+    onCreated?.()
   } catch (error) {
     if (codeOf(error) !== 'EEXIST') throw error
   }
   return openDirectory(directory, name)
 }
 
-/** Walks down `names` from `root`; the caller closes the handle that it gets and keeps `root`. */
+/**
+ * Descends through `names` from `root`. The caller closes the returned handle; `root` stays open.
+ */
 export async function openDirectories(
   root: FileHandle,
   names: readonly string[],
@@ -106,7 +110,7 @@ export async function openDirectories(
   return at
 }
 
-/** A new file in the place of whatever file or link was there; EISDIR when it is a directory. */
+/** Creates a file, replacing any existing file or link. Fails with EISDIR for a directory. */
 export async function createFile(
   directory: FileHandle,
   name: string,
@@ -123,7 +127,7 @@ export async function createFile(
   return open(path, flags, mode)
 }
 
-/** The absolute path, free of links, of what a handle names. */
+/** Returns the absolute path of the file behind a handle, with links resolved. */
 export function realPathOf(handle: FileHandle): Promise<string> {
   return readlink(pathOf(handle))
 }
@@ -144,7 +148,9 @@ export async function writeAll(
   }
 }
 
-/** Fills `bytes` from `position`; gives the number read, less only at the end of the file. */
+/**
+ * Fills `bytes` from `position`. Returns the count, which is smaller only at the end of the file.
+ */
 export async function readAll(
   file: FileHandle,
   bytes: Uint8Array,

@@ -1,6 +1,6 @@
-// Encodes and reads the bytes of a transfer. A request is one line of canonical JSON, with a scope
-// (a contract or a job) and chunks, each once. The answer has one frame for each, in the same
-// order: 32 bytes of hash, 4 bytes of length (big-endian), then the bytes. Two lengths that no
+// Encodes and decodes the wire format of a transfer. A request is one line of canonical JSON with a
+// scope (a contract or a job) and distinct chunks. The response has one frame per chunk, in the
+// same order: a 32-byte hash, a 4-byte length (big-endian), then the data. Two lengths that no
 // chunk can have mean absent and refused.
 
 import { fromHex, toHex } from '../../protocol/base/crypto.ts'
@@ -11,7 +11,7 @@ import { hash, list, literal, record, shaped, text } from '../../protocol/base/s
 import { StagingError } from './staging-error.ts'
 
 export interface ChunkRequest {
-  /** The name of the scope, the same at both sites. It decides which chunks may be sent. */
+  /** The scope's name, which is the same at both sites. It determines which chunks may be sent. */
   readonly scope: string
   readonly hashes: readonly Hash[]
 }
@@ -40,7 +40,7 @@ export function decodeRequest(header: string): ChunkRequest {
   if (!request.ok) throw new StagingError('REQUEST_REFUSED', request.refusal.detail)
   const { scope, hashes } = request.value
   if (new Set(hashes).size === hashes.length) return { scope, hashes }
-  throw new StagingError('REQUEST_REFUSED', 'a chunk is asked for twice in one request')
+  throw new StagingError('REQUEST_REFUSED', 'the request lists a chunk twice')
 }
 
 export type FrameContent = number | 'absent' | 'refused'
@@ -54,20 +54,20 @@ export function encodeFrameHead(hash: Hash, content: FrameContent): Buffer {
   return head
 }
 
-/** Reads frames from a stream cut anywhere; nothing after a refusal to read on is looked at. */
+/** Reads frames from a stream that may be split anywhere. Nothing after an error is examined. */
 export interface FrameReader {
   /**
-   * The head of the frame that must come next.
+   * Reads the header of the next frame, which must be for the expected chunk.
    * @throws FRAME_BROKEN, TRANSFER_INTERRUPTED
    */
   head(expected: Hash): Promise<FrameContent>
   /** Fills `bytes` from the frame. @throws TRANSFER_INTERRUPTED */
   fill(bytes: Uint8Array): Promise<void>
-  /** Waits for the end. @throws FRAME_BROKEN when there is more */
+  /** Waits for the end of the stream. @throws FRAME_BROKEN if there is more data */
   end(): Promise<void>
 }
 
-/** `next` gives the stream's next bytes, undefined at its end. */
+/** `next` returns the next bytes of the stream, or undefined at its end. */
 export function openFrameReader(next: () => Promise<Uint8Array | undefined>): FrameReader {
   let rest = new Uint8Array(0)
   const fill = async (bytes: Uint8Array): Promise<void> => {
@@ -90,8 +90,11 @@ export function openFrameReader(next: () => Promise<Uint8Array | undefined>): Fr
       await fill(head)
       const length = head.readUInt32BE(32)
       if (!head.subarray(0, 32).equals(fromHex(expected) ?? head)) {
-        const came = toHex(head.subarray(0, 32))
-        throw new StagingError('FRAME_BROKEN', `expected chunk ${expected}, the peer sent ${came}`)
+        const received = toHex(head.subarray(0, 32))
+        throw new StagingError(
+          'FRAME_BROKEN',
+          `expected chunk ${expected}, the peer sent ${received}`,
+        )
       }
       if (length === absentLength) return 'absent'
       if (length === refusedLength) return 'refused'
@@ -105,7 +108,7 @@ export function openFrameReader(next: () => Promise<Uint8Array | undefined>): Fr
         if (!more) return
         rest = more as Uint8Array<ArrayBuffer>
       }
-      throw new StagingError('FRAME_BROKEN', 'the peer sent more than was asked for')
+      throw new StagingError('FRAME_BROKEN', 'the peer sent more data than requested')
     },
   }
 }

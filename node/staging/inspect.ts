@@ -1,5 +1,5 @@
-// Lists and reads files in a job's directory while the job runs. Each name on the path is opened
-// from the handle before it, and none may be a link.
+// Lists and reads files in the directory of a running job. Each path component is opened from its
+// parent's handle and must not be a link.
 
 import { lstat, opendir, type FileHandle } from 'node:fs/promises'
 import { faultTexts, pathFault } from '../../protocol/rules/jobs/manifest.ts'
@@ -26,27 +26,33 @@ export interface LookedEntry {
   readonly modifiedEpochMs: number
 }
 
-/** Entries of one list, in order of their names. */
+/** Maximum number of entries in a listing, which is sorted by name. */
 const entriesMax = 1_000
-/** A job can make more names than fit into our memory; of those beyond, any may be left out. */
+/**
+ * A job can create more names than fit in memory. Beyond this limit, arbitrary ones are omitted.
+ */
 const namesMax = 100_000
 
-/** @throws PATH_REFUSED: there is no such file, or it is a link or a device */
+/**
+ * Lists a directory or reads part of a file.
+ *
+ * @throws PATH_REFUSED if the file does not exist, or is a link or a device
+ */
 export async function lookAt(
   directory: FileHandle,
   path: string,
   range: { offset: number; bytesMax: number },
 ): Promise<Looked> {
   const names = path === '' ? [] : path.split('/')
-  const fault = path === '' ? undefined : pathFault(path)
-  if (fault !== undefined) throw refused(path, faultTexts[fault])
+  const error = path === '' ? undefined : pathFault(path)
+  if (error !== undefined) throw refused(path, faultTexts[error])
   try {
     if (names.length === 0) return await listOf(directory)
     await using parent = await openDirectories(directory, names.slice(0, -1), openDirectory)
     await using found = await openAny(parent, names.at(-1)!)
     const stats = await found.stat()
     if (stats.isDirectory()) return await listOf(found)
-    if (!stats.isFile()) throw refused(path, 'is no plain file')
+    if (!stats.isFile()) throw refused(path, 'is not a regular file')
     await using file = await reopenForReading(found)
     const length = Math.max(0, Math.min(range.bytesMax, stats.size - range.offset))
     const bytes = Buffer.allocUnsafe(length)
@@ -54,8 +60,9 @@ export async function lookAt(
     return { kind: 'file', bytes: bytes.subarray(0, read), sizeBytes: stats.size }
   } catch (error) {
     const code = codeOf(error)
-    if (code === 'ENOENT') throw refused(path, 'is not there')
-    if (code === 'ENOTDIR' || code === 'ELOOP') throw refused(path, 'goes through a link or a file')
+    if (code === 'ENOENT') throw refused(path, 'does not exist')
+    if (code === 'ENOTDIR' || code === 'ELOOP')
+      throw refused(path, 'has a parent that is a link or a file')
     throw error
   }
 }

@@ -1,11 +1,11 @@
-// Runs work in parallel, with a bound, and lends the buffers for it. All staging shares one pool of
-// chunk-sized buffers, so its memory does not grow with the number of transfers.
+// Runs work with bounded concurrency and provides a buffer pool for it. All staging shares one pool
+// of chunk-sized buffers, so its memory use does not grow with the number of transfers.
 //
-// Invariant: whoever holds a buffer never waits for a second one.
+// Invariant: a caller that holds a buffer never waits for a second one.
 
 /**
- * Runs `work` on every item, at most `parallel` at once. After the first error nothing new begins;
- * the error is thrown when all that had begun has ended.
+ * Runs `work` on every item, at most `parallel` at a time. After the first error no new work
+ * starts, and the error is thrown once all started work has finished.
  */
 export async function inParallel<Item>(
   items: Iterable<Item> | AsyncIterable<Item>,
@@ -33,7 +33,7 @@ export async function inParallel<Item>(
 }
 
 export interface BufferPool {
-  /** Lends a buffer for the time of `work`; waits while all are lent. */
+  /** Lends a buffer for the duration of `work`, waiting if none is free. */
   lend<T>(work: (buffer: Buffer) => Promise<T>): Promise<T>
 }
 
@@ -43,12 +43,12 @@ export function openBufferPool(size: {
 }): BufferPool {
   const free: Buffer[] = []
   const waiting: ((buffer: Buffer) => void)[] = []
-  let made = 0
+  let allocated = 0
   const take = (): Buffer | Promise<Buffer> => {
     const buffer = free.pop()
     if (buffer) return buffer
-    if (made === size.count) return new Promise((resolve) => waiting.push(resolve))
-    made++
+    if (allocated === size.count) return new Promise((resolve) => waiting.push(resolve))
+    allocated++
     return Buffer.allocUnsafeSlow(size.bytes)
   }
   return {

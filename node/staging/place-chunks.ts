@@ -1,9 +1,9 @@
-// Writes many small input files from their chunks into a task's directory, in the thread for small
-// files. Whatever is in the way, missing or damaged is left to the thorough way (place.ts), which
-// has the messages for it.
+// Writes many small input files from their chunks into a task's directory, in the small-file
+// thread. Any file that is obstructed, missing or corrupt is left to the general path (place.ts),
+// which reports the error.
 //
-// Invariant: as in confined.ts, no link is followed, and a chunk's hash is checked before its bytes
-// are written.
+// Invariant: as in confined.ts, no link is followed, and a chunk's hash is verified before its
+// bytes are written.
 
 import { constants } from 'node:fs'
 import type { Hash } from '../../protocol/base/ids.ts'
@@ -27,11 +27,11 @@ export interface PlaceChunks {
 }
 
 export interface PlacedChunk {
-  /** In the task's directory. */
+  /** Relative to the task's directory. */
   readonly path: string
   readonly mode: number
   readonly hash: Hash
-  /** Where the chunk lies. */
+  /** Path of the chunk file. */
   readonly source: string
   readonly sizeBytes: number
   readonly modifiedEpochUs?: number | undefined
@@ -39,7 +39,7 @@ export interface PlacedChunk {
 
 const { O_CREAT, O_EXCL, O_NOFOLLOW, O_WRONLY } = constants
 
-/** Gives the places in `files` of those that are left. */
+/** Returns the indexes in `files` of the files that were not written. */
 export function placeChunks(root: Opened, { tranche, task, files }: PlaceChunks): number[] {
   const left = new Set(files.keys())
   const byParent = Map.groupBy(files.entries(), ([, { path }]) =>
@@ -48,11 +48,11 @@ export function placeChunks(root: Opened, { tranche, task, files }: PlaceChunks)
   unlessOdd(() => {
     using parent = directoryIn(root, tranche)
     using directory = directoryIn(parent, task)
-    for (const [path, some] of byParent) {
+    for (const [path, group] of byParent) {
       unlessOdd(() =>
         inside(directory, path === '' ? [] : path.split('/'), (at) => {
-          for (const [place, file] of some) {
-            if (unlessOdd(() => placeOne(at, file))) left.delete(place)
+          for (const [index, file] of group) {
+            if (unlessOdd(() => placeOne(at, file))) left.delete(index)
           }
         }),
       )
@@ -72,12 +72,12 @@ function placeOne(at: Held, file: PlacedChunk): true {
   const { path, mode, hash, source, sizeBytes } = file
   const bytes = readChunk({ path: source, hash })
   if (bytes?.length !== sizeBytes) throw new NotSmall()
-  using made = held(
+  using created = held(
     below(at, path.slice(path.lastIndexOf('/') + 1)),
     O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW,
     mode,
   )
-  writeAll(made, bytes)
-  setTime(made, file.modifiedEpochUs)
+  writeAll(created, bytes)
+  setTime(created, file.modifiedEpochUs)
   return true
 }

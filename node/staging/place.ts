@@ -1,5 +1,5 @@
-// Writes a tree into a job's directory. A job may have had the directory before. So no link is
-// followed, every file is made anew, and every chunk is checked when it is read.
+// Writes a tree into a job's directory. A job may have used the directory before, so no link is
+// followed, every file is recreated, and every chunk is verified when it is read.
 
 import { rm, symlink, unlink, type FileHandle } from 'node:fs/promises'
 import { limits } from '../../protocol/base/limits.ts'
@@ -15,14 +15,14 @@ import { below, createFile, makeDirectory, openDirectories, writeAll } from './c
 import { inParallel } from './parallel.ts'
 import { quoted, StagingError, writeError } from './staging-error.ts'
 
-const filesAtOnce = 4
-const chunksAtOnce = 2
+const fileConcurrency = 4
+const chunkConcurrency = 2
 
 /** @throws CHUNK_MISSING, PLACE_REFUSED, SPOOL_FULL */
 export async function placeTree(options: {
   readonly store: ChunkStore
   readonly root: FileHandle
-  /** For messages. */
+  /** The directory's path, for error messages. */
   readonly where: string
   readonly manifest: Manifest
   readonly signal?: AbortSignal | undefined
@@ -38,7 +38,7 @@ export async function placeTree(options: {
   }
   for (const [parent, files] of byParent) {
     await withDirectory(root, namesOf(parent), where, (directory) =>
-      inParallel(files, filesAtOnce, async (file) => {
+      inParallel(files, fileConcurrency, async (file) => {
         signal?.throwIfAborted()
         await placeFile(store, directory, file, where)
       }),
@@ -47,7 +47,7 @@ export async function placeTree(options: {
   for (const path of manifest.directories) {
     await withDirectory(root, namesOf(path), where, async () => undefined)
   }
-  // Last, so that nothing is written through them.
+  // Links are created last, so that nothing is written through them.
   for (const { path, target } of manifest.links ?? []) {
     const names = namesOf(path)
     await withDirectory(root, names.slice(0, -1), where, async (directory) => {
@@ -72,7 +72,7 @@ async function withDirectory(
     directory = await openDirectories(root, names, (at, name) => makeDirectory(at, name))
   } catch (error) {
     if (codeOf(error) !== 'ENOTDIR') throw writeError(error, where, 4096)
-    throw inTheWay(names.join('/'), where, 'a link or a file stands where a directory goes')
+    throw conflictError(names.join('/'), where, 'expected a directory, found a link or a file')
   }
   try {
     await work(directory)
@@ -88,24 +88,24 @@ async function placeFile(
   where: string,
 ): Promise<void> {
   const name = file.path.slice(file.path.lastIndexOf('/') + 1)
-  let made: FileHandle
+  let created: FileHandle
   try {
-    made = await createFile(directory, name, file.executable === 1 ? 0o755 : 0o644)
+    created = await createFile(directory, name, file.executable === 1 ? 0o755 : 0o644)
   } catch (error) {
     if (codeOf(error) !== 'EISDIR') throw writeError(error, where, file.sizeBytes)
-    throw inTheWay(file.path, where, 'a directory stands where a file goes')
+    throw conflictError(file.path, where, 'expected a file, found a directory')
   }
   try {
-    await inParallel(file.chunks.keys(), chunksAtOnce, (index) =>
-      store.buffers.lend((buffer) => copyChunk(store, made, { file, index, buffer })),
+    await inParallel(file.chunks.keys(), chunkConcurrency, (index) =>
+      store.buffers.lend((buffer) => copyChunk(store, created, { file, index, buffer })),
     )
     const { modifiedEpochUs: time } = file
-    if (time !== undefined) await made.utimes(utimeOf(time), utimeOf(time))
+    if (time !== undefined) await created.utimes(utimeOf(time), utimeOf(time))
   } catch (error) {
     await unlink(below(directory, name)).catch(() => undefined)
     throw writeError(error, where, file.sizeBytes)
   } finally {
-    await made.close()
+    await created.close()
   }
 }
 
@@ -124,7 +124,7 @@ async function copyChunk(
   await writeAll(to, buffer.subarray(0, Number(length)), index * limits.chunkBytes)
 }
 
-function inTheWay(path: string, where: string, what: string): StagingError {
+function conflictError(path: string, where: string, what: string): StagingError {
   const message = `cannot place ${quoted(path)} in ${where}: ${what}`
   return new StagingError('PLACE_REFUSED', `${message}; remove the directory and retry`)
 }

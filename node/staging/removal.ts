@@ -1,8 +1,8 @@
-// Deletes a directory that a hostile job may have filled: read-only or unlistable directories,
-// links, names of any bytes, a million files, nesting deeper than any path. Links are deleted,
-// never followed.
+// Deletes a directory that a hostile job may have filled with read-only or unlistable directories,
+// links, names of arbitrary bytes, a million files, or nesting deeper than any valid path. Links
+// are deleted, never followed.
 //
-// Directories nested deeper than depthMax are moved up to the top and emptied from there, so the
+// Directories nested deeper than depthMax are moved to the top and emptied from there, so the
 // number of open handles is bounded.
 
 import { chmod, opendir, rename, rmdir, unlink, type FileHandle } from 'node:fs/promises'
@@ -13,10 +13,10 @@ import { below, openDirectory, pathOf } from './confined.ts'
 import { inParallel } from './parallel.ts'
 
 const depthMax = 32
-/** After so many passes a directory that is not empty is still being written to. */
+/** A directory that is not empty after this many passes is still being written to. */
 const passesMax = 10_000
 
-/** Removes `name` from `parent`, whatever it is; nothing happens when it is not there. */
+/** Removes `name`, of any file type, from `parent`. Does nothing if it does not exist. */
 export async function removeTree(parent: FileHandle, name: string): Promise<void> {
   if (await unlinked(parent, name)) return
   for (let pass = 1; ; pass++) {
@@ -55,7 +55,7 @@ async function empty(directory: FileHandle, top: FileHandle, depth: number): Pro
   }
 }
 
-/** True when `name` is gone; false when it is a directory. */
+/** Unlinks `name`. Returns true if it no longer exists, or false if it is a directory. */
 async function unlinked(directory: FileHandle, name: string | Buffer): Promise<boolean> {
   try {
     await unlink(below(directory, name))
@@ -68,7 +68,8 @@ async function unlinked(directory: FileHandle, name: string | Buffer): Promise<b
 }
 
 /**
- * The directory, made writable and listable; undefined when it is gone or no directory any more.
+ * Opens a directory and makes it writable and listable. Returns undefined if it was removed or is
+ * no longer a directory.
  */
 async function openToEmpty(
   directory: FileHandle,
@@ -76,7 +77,7 @@ async function openToEmpty(
 ): Promise<FileHandle | undefined> {
   try {
     const child = await openDirectory(directory, name)
-    // Not ours: emptying it shows whether we may.
+    // This fails for a directory of another account, which may still be possible to empty.
     await chmod(pathOf(child), 0o700).catch(() => undefined)
     return child
   } catch (error) {
@@ -85,7 +86,9 @@ async function openToEmpty(
   }
 }
 
-/** A directory into which something was put meanwhile is left for the next pass. */
+/**
+ * Awaits an rmdir. A directory that has gained entries in the meantime is left for the next pass.
+ */
 async function removed(removal: Promise<void>): Promise<void> {
   try {
     await removal

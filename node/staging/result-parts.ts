@@ -1,8 +1,8 @@
-// Reads the many small files that a task has left, part by part, in the thread for small files.
-// Others get their turn between two parts. Files that are not small are only named.
+// Reads the many small result files of a task in parts, in the small-file thread. Other requests
+// are served between parts. Larger files are only listed.
 //
-// Invariant: as in small-files.ts, no link is followed, and what is not plain is left as a whole to
-// the thorough way.
+// Invariant: as in small-files.ts, no link is followed, and a directory with anything unusual is
+// left entirely to the general path.
 
 import { constants, fstatSync, readdirSync } from 'node:fs'
 import type { Hash } from '../../protocol/base/ids.ts'
@@ -16,28 +16,28 @@ import { directoryIn, held, NotSmall, readSmallFile, unlessOdd, type Held } from
 import { walkEntriesMax } from './walk.ts'
 
 export interface CollectPart {
-  /** A number of the caller's own, the same for all parts of a task. */
+  /** An id chosen by the caller, identical for all parts of a task. */
   readonly walk: number
   readonly tranche: string
   readonly task: number
-  /** Output patterns as they were given. */
+  /** The original text of the output patterns. */
   readonly patterns: readonly string[]
-  /** Nothing more is wanted. */
+  /** Ends the walk; no further parts are requested. */
   readonly isOver?: boolean
 }
 
 export interface ResultPart {
   readonly files: readonly ManifestFile[]
   readonly chunks: ReadonlyMap<Hash, Uint8Array>
-  /** Empty ones. */
+  /** Empty directories. */
   readonly directories: readonly string[]
-  /** Larger files, and where they lie in the task's directory. */
+  /** Larger files, with their path components in the task's directory. */
   readonly large: readonly { readonly path: string; readonly names: readonly string[] }[]
-  /** After the last part: patterns that matched nothing, as they were given. */
+  /** Only in the last part: the original text of the patterns that matched nothing. */
   readonly missing?: readonly string[]
 }
 
-/** Each part takes the thread some tens of milliseconds. */
+/** These limits keep each part to a few tens of milliseconds. */
 const partEntries = 512
 const partBytes = 2 * 1024 * 1024
 const smallBytes = 64 * 1024
@@ -62,16 +62,16 @@ export function openResultParts(root: Opened): {
   next(request: CollectPart): ResultPart | undefined
 } {
   const walks = new Map<number, { walk: Walk; steps: Generator<undefined, void> }>()
-  const begin = ({ walk: id, tranche, task, patterns: texts }: CollectPart) => {
-    const patterns = parseOutputPatterns(texts)
+  const start = ({ walk: id, tranche, task, patterns: globs }: CollectPart) => {
+    const patterns = parseOutputPatterns(globs)
     if (!patterns.ok) throw new NotSmall()
     const walk = { wanted: openWanted(patterns.value, true), entries: 0, part: new Part() }
-    const begun = { walk, steps: steps(root, walk, [tranche, String(task)]) }
-    walks.set(id, begun)
-    return begun
+    const started = { walk, steps: steps(root, walk, [tranche, String(task)]) }
+    walks.set(id, started)
+    return started
   }
   const end = (id: number): void => {
-    // Closes what it has open.
+    // Ending the generator closes its open descriptors.
     walks.get(id)?.steps.return()
     walks.delete(id)
   }
@@ -82,7 +82,7 @@ export function openResultParts(root: Opened): {
         return undefined
       }
       const part = unlessOdd((): ResultPart => {
-        const { walk, steps: rest } = walks.get(request.walk) ?? begin(request)
+        const { walk, steps: rest } = walks.get(request.walk) ?? start(request)
         const done = rest.next().done === true
         const { files, chunks, directories, large } = walk.part
         walk.part = new Part()
@@ -95,7 +95,7 @@ export function openResultParts(root: Opened): {
   }
 }
 
-/** Stops after each part. */
+/** Walks the task's directory, yielding after each part. */
 function* steps(
   root: Opened,
   walk: Walk,
@@ -108,7 +108,7 @@ function* steps(
   for (const name of streamNames) {
     try {
       using found = held(below(own, name), O_PATH | O_NOFOLLOW)
-      take(walk, found, { path: name, names: [reservedName, name] })
+      addFile(walk, found, { path: name, names: [reservedName, name] })
     } catch (error) {
       if (codeOf(error) !== 'ENOENT') throw error
     }
@@ -141,11 +141,11 @@ function* gather(
       using inner = directoryIn(directory, entry)
       yield* gather(walk, inner, names)
     } else if (stats.isSymbolicLink() || wanted.isShadowed(path)) throw new NotSmall()
-    else if (wanted.takes(path, 'file')) take(walk, found, { path, names })
+    else if (wanted.takes(path, 'file')) addFile(walk, found, { path, names })
   }
 }
 
-function take(
+function addFile(
   { part, wanted }: Walk,
   found: Held,
   file: { path: string; names: readonly string[] },

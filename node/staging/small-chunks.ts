@@ -1,6 +1,6 @@
-// Looks for chunks, and reads and writes small ones, with synchronous calls in the thread for small
-// files. One is written whole or not at all, by rename. The chunk store has checked its hash, and
-// counts it.
+// Looks up chunks, and reads and writes small ones, with synchronous calls in the small-file
+// thread. A chunk is written atomically, by rename. The chunk store verifies its hash beforehand
+// and accounts for its size.
 
 import {
   closeSync,
@@ -21,22 +21,22 @@ import { codeOf } from '../system/failure.ts'
 
 export interface KeepChunk {
   readonly path: string
-  /** A name of its own on the same file system, for as long as the file is not complete. */
+  /** A unique path on the same file system, used until the file is complete. */
   readonly partial: string
   readonly bytes: Uint8Array
-  /** Its time, in epoch ms. */
+  /** The chunk's timestamp, in epoch ms. */
   readonly atMs: number
 }
 
 export interface KeptChunk {
   readonly ino: number
-  /** False: a chunk of this length was there. */
+  /** False if a chunk of this length already existed. */
   readonly isNew: boolean
 }
 
 export interface TouchChunk {
   readonly path: string
-  /** Its new time, in epoch ms. */
+  /** The chunk's new timestamp, in epoch ms. */
   readonly atMs: number
 }
 
@@ -47,14 +47,14 @@ export interface ReadChunk {
 
 const readBytesMax = 64 * 1024
 
-/** A small chunk, checked; undefined when that cannot be said of it. */
+/** Returns a verified small chunk, or undefined if it is missing, corrupt or large. */
 export function readChunk({ path, hash }: ReadChunk): Uint8Array | undefined {
   try {
     const fd = openSync(path, constants.O_RDONLY | constants.O_NOFOLLOW)
     try {
       const { size } = fstatSync(fd)
       if (size === 0 || size > readBytesMax) return undefined
-      // Not of a pool, which would travel to the other thread as a whole.
+      // Not a pooled buffer, because the entire pool would be copied to the other thread.
       const bytes = new Uint8Array(size)
       return readSync(fd, bytes) === size && sha256Hex(bytes) === hash ? bytes : undefined
     } finally {
@@ -67,12 +67,12 @@ export function readChunk({ path, hash }: ReadChunk): Uint8Array | undefined {
 }
 
 export interface TouchedChunk {
-  /** -1: it is not there. */
+  /** -1 if the chunk does not exist. */
   readonly size: number
   readonly ino: number
 }
 
-/** Undefined when nothing can be said of it. */
+/** Refreshes a chunk's timestamp. Returns undefined after a system error. */
 export function touchChunk({ path, atMs }: TouchChunk): TouchedChunk | undefined {
   try {
     const found = statSync(path, { throwIfNoEntry: false })
@@ -85,7 +85,10 @@ export function touchChunk({ path, atMs }: TouchChunk): TouchedChunk | undefined
   }
 }
 
-/** Undefined when it cannot be written. Then at most the partial file was changed. */
+/**
+ * Stores a chunk. Returns undefined on failure, in which case only the partial file may have
+ * changed.
+ */
 export function keepChunk({ path, partial, bytes, atMs }: KeepChunk): KeptChunk | undefined {
   try {
     const found = statSync(path, { throwIfNoEntry: false })

@@ -1,9 +1,9 @@
-// Starts the thread for job directories with small files, and sends it requests, several at a time.
-// It starts when there is enough to do. Until then a few files are left to the thorough way, which
-// is done with them before a thread has started.
+// Starts the small-file thread and sends it requests in batches. The thread starts only when there
+// is enough work. Until then, requests for a few files are left to the general path, which finishes
+// them sooner than a thread could start.
 //
-// Invariants: every request is answered. If the thread is gone, the answer is that all work is left
-// to the thorough way. An idle thread does not keep the process alive.
+// Invariants: every request gets a response. If the thread has exited, the response leaves all work
+// to the general path. An idle thread does not keep the process alive.
 
 import { Worker } from 'node:worker_threads'
 import type { SmallKeeper } from './chunk-store.ts'
@@ -14,23 +14,25 @@ import type { SmallRequest, SmallResponse } from './small-files-worker.ts'
 import type { CollectSmall, PlaceSmall, SmallTree } from './small-files.ts'
 
 export interface SmallFiles extends SmallKeeper {
-  /** Gives the tasks that are left to the thorough way. */
+  /** Returns the tasks that are left to the general path. */
   place(request: PlaceSmall): Promise<readonly number[]>
-  /** Gives the places in `files` of those that are left to the thorough way. */
+  /** Returns the indexes in `files` of the files that are left to the general path. */
   placeChunks(request: PlaceChunks): Promise<readonly number[]>
-  /** Undefined: left to the thorough way. */
+  /** Returns undefined if the task is left to the general path. */
   collect(request: CollectSmall): Promise<SmallTree | undefined>
-  /** The next part of many files. Undefined: left to the thorough way. */
+  /** Returns the next part of a large result, or undefined if it is left to the general path. */
   part(request: CollectPart): Promise<ResultPart | undefined>
-  /** Gives the tasks that are left to the thorough way. */
+  /** Returns the tasks that are left to the general path. */
   remove(tranche: string, tasks: readonly number[]): Promise<readonly number[]>
   close(): Promise<void>
 }
 
-/** So many take as long as the start of a thread. */
+/** Processing this many files takes as long as starting a thread. */
 const filesToStart = 200
 
-/** Of what can as well be done without the thread. */
+/**
+ * Returns a request's weight in files. Requests that need the thread always reach the threshold.
+ */
 function filesOf(request: SmallRequest): number {
   switch (request.kind) {
     case 'keep':
@@ -44,95 +46,95 @@ function filesOf(request: SmallRequest): number {
   }
 }
 
-type Resolve = (answer: SmallResponse) => void
+type Resolve = (response: SmallResponse) => void
 
-function isList(answer: SmallResponse): answer is readonly number[] {
-  return Array.isArray(answer)
+function isList(response: SmallResponse): response is readonly number[] {
+  return Array.isArray(response)
 }
 
 /**
- * @param root the spool, as long as this is open
- * @param onLost hears once that the thread is gone, and why
+ * @param root the spool, which must stay open until this is closed
+ * @param onLost called once with the cause if the thread exits unexpectedly
  */
 export function openSmallFiles(root: Opened, onLost: (cause: unknown) => void): SmallFiles {
   let worker: Worker | undefined
-  let isOver = false
+  let isClosed = false
   let requests: SmallRequest[] = []
-  let asking: Resolve[] = []
-  /** In the order in which they were sent. */
-  const underWay: Resolve[][] = []
+  let resolvers: Resolve[] = []
+  /** Batches in flight, in the order in which they were sent. */
+  const inFlight: Resolve[][] = []
   const end = (): void => {
-    isOver = true
-    for (const resolve of [...underWay.splice(0).flat(), ...asking.splice(0)]) resolve(undefined)
+    isClosed = true
+    for (const resolve of [...inFlight.splice(0).flat(), ...resolvers.splice(0)]) resolve(undefined)
   }
   const lose = (cause: unknown): void => {
-    if (!isOver) onLost(cause)
+    if (!isClosed) onLost(cause)
     end()
   }
   const start = (): Worker => {
     const thread = new Worker(new URL('./small-files-worker.ts', import.meta.url), {
       workerData: root.fd,
     })
-    thread.on('message', (answers: readonly SmallResponse[]) => {
-      underWay.shift()?.forEach((resolve, index) => resolve(answers[index]))
-      if (underWay.length === 0) thread.unref()
+    thread.on('message', (responses: readonly SmallResponse[]) => {
+      inFlight.shift()?.forEach((resolve, index) => resolve(responses[index]))
+      if (inFlight.length === 0) thread.unref()
     })
     thread.on('error', lose)
-    thread.on('exit', (code) => lose(new Error(`the thread ended with ${code}`)))
+    thread.on('exit', (code) => lose(new Error(`the thread exited with code ${code}`)))
     return thread
   }
   const flush = (): void => {
-    if (isOver) return
+    if (isClosed) return
     if (!worker && requests.reduce((sum, one) => sum + filesOf(one), 0) < filesToStart) {
-      const left = asking
-      ;[requests, asking] = [[], []]
+      const left = resolvers
+      ;[requests, resolvers] = [[], []]
       for (const resolve of left) resolve(undefined)
       return
     }
     worker ??= start()
     worker.ref()
-    underWay.push(asking)
+    inFlight.push(resolvers)
     worker.postMessage(requests)
-    ;[requests, asking] = [[], []]
+    ;[requests, resolvers] = [[], []]
   }
-  const ask = (request: SmallRequest): Promise<SmallResponse> =>
+  const send = (request: SmallRequest): Promise<SmallResponse> =>
     new Promise((resolve) => {
-      if (isOver) return resolve(undefined)
-      if (asking.length === 0) queueMicrotask(flush)
+      if (isClosed) return resolve(undefined)
+      if (resolvers.length === 0) queueMicrotask(flush)
       requests.push(request)
-      asking.push(resolve)
+      resolvers.push(resolve)
     })
   return {
     async place(request) {
-      const left = await ask({ kind: 'place', ...request })
+      const left = await send({ kind: 'place', ...request })
       return isList(left) ? left : request.tasks.map(({ task }) => task)
     },
     async placeChunks(request) {
-      const left = await ask({ kind: 'placeChunks', ...request })
+      const left = await send({ kind: 'placeChunks', ...request })
       return isList(left) ? left : [...request.files.keys()]
     },
     async collect(request) {
-      const tree = await ask({ kind: 'collect', ...request })
+      const tree = await send({ kind: 'collect', ...request })
       return tree && 'treeHash' in tree ? tree : undefined
     },
     async part(request) {
-      const part = await ask({ kind: 'part', ...request })
+      const part = await send({ kind: 'part', ...request })
       return part && 'large' in part ? part : undefined
     },
     async remove(tranche, tasks) {
-      const left = await ask({ kind: 'remove', tranche, tasks })
+      const left = await send({ kind: 'remove', tranche, tasks })
       return isList(left) ? left : tasks
     },
     async keep(request) {
-      const kept = await ask({ kind: 'keep', ...request })
-      return kept && 'isNew' in kept ? kept : undefined
+      const stored = await send({ kind: 'keep', ...request })
+      return stored && 'isNew' in stored ? stored : undefined
     },
     async touch(request) {
-      const touched = await ask({ kind: 'touch', ...request })
+      const touched = await send({ kind: 'touch', ...request })
       return touched && 'size' in touched ? touched : undefined
     },
     async read(request) {
-      const bytes = await ask({ kind: 'read', ...request })
+      const bytes = await send({ kind: 'read', ...request })
       return bytes instanceof Uint8Array ? bytes : undefined
     },
     async close() {

@@ -1,4 +1,4 @@
-// The thread for job directories with small files: takes requests, and answers each.
+// Entry point of the small-file thread: receives batches of requests and responds to each.
 
 import { parentPort, workerData } from 'node:worker_threads'
 import { placeChunks, type PlaceChunks } from './place-chunks.ts'
@@ -41,11 +41,11 @@ export type SmallResponse =
   | Uint8Array
   | undefined
 
-/** A descriptor of the whole process. */
+/** File descriptors are shared by all threads of the process. */
 const root = { fd: Number(workerData) }
 const parts = openResultParts(root)
 
-function answer(request: SmallRequest): SmallResponse {
+function handle(request: SmallRequest): SmallResponse {
   switch (request.kind) {
     case 'place':
       return placeSmall(root, request)
@@ -67,5 +67,5 @@ function answer(request: SmallRequest): SmallResponse {
 }
 
 parentPort?.on('message', (requests: readonly SmallRequest[]) => {
-  parentPort?.postMessage(requests.map(answer))
+  parentPort?.postMessage(requests.map(handle))
 })

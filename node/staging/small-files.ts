@@ -1,11 +1,11 @@
-// Writes, collects and deletes job directories with a few small files, as nearly all tasks of large
-// arrays have them, with as few system calls as possible. The calls block, so they run in a thread
-// of their own (small-files-worker.ts).
+// Implements the fast path that writes, collects and deletes job directories with a few small
+// files, as nearly all tasks of large arrays have, in as few system calls as possible. The calls
+// block, so they run in a dedicated thread (small-files-worker.ts).
 //
 // Invariants: as in confined.ts, each step goes from one open directory to the next, and no link is
-// followed. Anything that is not small and plain (links, special files, odd names, a directory that
-// was there before, any failure) is refused as a whole. place.ts, collect.ts and removal.ts then do
-// it thoroughly, and have the messages for it.
+// followed. Anything unusual (large files, links, special files, invalid names, an existing
+// directory, any failure) leaves the entire task to the general path: place.ts, collect.ts and
+// removal.ts, which also report the errors.
 
 import {
   chmodSync,
@@ -53,50 +53,54 @@ export interface SmallFile {
 
 export interface PlaceSmall {
   readonly tranche: string
-  /** The files of one task alone. */
+  /** The tasks, each with the files specific to it. */
   readonly tasks: readonly { readonly task: number; readonly files: readonly SmallFile[] }[]
-  /** For all of them. */
+  /** Files common to all tasks. */
   readonly files: readonly SmallFile[]
   readonly directories: readonly string[]
-  /** The account that gets everything in the end. */
+  /** The account that finally owns all files. */
   readonly account?: { readonly uid: number; readonly gid: number }
-  /** How much of the disk must stay free. */
+  /** Minimum disk space that must remain free. */
   readonly freeBytesMin: number
 }
 
 export interface CollectSmall {
   readonly tranche: string
   readonly task: number
-  /** Output patterns as they were given. */
+  /** The original text of the output patterns. */
   readonly patterns: readonly string[]
   readonly bytesMax: number
-  /** Whether the tree has the times of its files. */
+  /** Whether the tree includes file times. */
   readonly attributes?: boolean | undefined
 }
 
 export interface SmallTree {
   readonly treeHash: Hash
   readonly manifest: Manifest
-  /** Every chunk of the tree, its manifest included. */
+  /** Every chunk of the tree, including its manifest. */
   readonly chunks: ReadonlyMap<Hash, Uint8Array>
   readonly missing: readonly string[]
 }
 
-/** Inputs that are laid out for many tasks at a time. */
+/** Limits for inputs that are written for many tasks at a time. */
 export const smallBytes = 256 * 1024
 export const smallEntries = 64
-/** What one task leaves: others wait meanwhile, some tens of milliseconds. */
+/**
+ * Limits for the results of one task, which block other requests for a few tens of milliseconds.
+ */
 const collectedBytes = 2 * 1024 * 1024
 export const collectedEntries = 1_024
 
 /** An open file or directory, closed at the end of its block. */
 export interface Held extends Opened, Disposable {}
 
+/** Thrown to abandon the fast path. */
 export class NotSmall extends Error {}
 
 const { O_CREAT, O_DIRECTORY, O_EXCL, O_NOCTTY, O_NOFOLLOW, O_NONBLOCK } = constants
 const { O_RDONLY, O_WRONLY } = constants
 
+/** Opens a descriptor for a `using` declaration. */
 export function held(path: string | Buffer, flags: number, mode?: number): Held {
   const fd = openSync(path, flags, mode)
   return { fd, [Symbol.dispose]: () => closeSync(fd) }
@@ -106,7 +110,7 @@ export function directoryIn(at: Opened, name: string | Buffer): Held {
   return held(below(at, name), O_PATH | O_DIRECTORY | O_NOFOLLOW)
 }
 
-/** Undefined when it is not small and plain; what is our own fault is thrown. */
+/** Runs `work`; returns undefined if it throws NotSmall or a system error. Bugs are rethrown. */
 export function unlessOdd<T>(work: () => T): T | undefined {
   try {
     return work()
@@ -116,7 +120,7 @@ export function unlessOdd<T>(work: () => T): T | undefined {
   }
 }
 
-/** Gives the tasks that are left to the thorough way. */
+/** Creates task directories. Returns the tasks that are left to the general path. */
 export function placeSmall(root: Opened, request: PlaceSmall): number[] {
   const { tranche, tasks, files, freeBytesMin } = request
   const bytes = files.reduce((sum, file) => sum + file.bytes.length, 0) * tasks.length
@@ -126,7 +130,7 @@ export function placeSmall(root: Opened, request: PlaceSmall): number[] {
     if (bytes + freeBytesMin > bavail * bsize) throw new NotSmall()
     makeUnlessThere(root, tranche)
     using parent = directoryIn(root, tranche)
-    // The umask may have closed it to the account.
+    // The umask may have left the directory inaccessible to the account.
     if (request.account) chmodSync(pathOf(parent), 0o711)
     return tasks.map((one) => unlessOdd(() => placeOne(parent, one, request)) === true)
   })
@@ -139,15 +143,16 @@ function placeOne(
   request: PlaceSmall,
 ): boolean {
   const { account } = request
-  // One that is there is not ours to trust.
+  // This fails for an existing directory, whose contents cannot be trusted.
   mkdirSync(below(parent, String(task)), 0o755)
   using directory = directoryIn(parent, String(task))
-  const made = new Set<string>()
-  inside(directory, [reservedName], made, () => undefined)
-  for (const path of request.directories) inside(directory, path.split('/'), made, () => undefined)
+  const createdPaths = new Set<string>()
+  inside(directory, [reservedName], createdPaths, () => undefined)
+  for (const path of request.directories)
+    inside(directory, path.split('/'), createdPaths, () => undefined)
   for (const file of [...request.files, ...files]) {
     const names = file.path.split('/')
-    inside(directory, names.slice(0, -1), made, (at) => {
+    inside(directory, names.slice(0, -1), createdPaths, (at) => {
       using created = held(
         below(at, names.at(-1)!),
         O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW,
@@ -155,16 +160,16 @@ function placeOne(
       )
       writeAll(created, file.bytes)
       setTime(created, file.modifiedEpochUs)
-      // Of what is the owner's alone, such as the script, the umask may have taken bits away.
+      // The umask may have removed bits from owner-only files such as the script.
       if ((file.mode & 0o077) === 0) fchmodSync(created.fd, file.mode)
       if (account) fchownSync(created.fd, account.uid, account.gid)
     })
   }
   if (!account) return true
-  // From the innermost to the outermost: above what was given away everything is still ours.
-  for (const path of [...made].reverse()) {
+  // Ownership changes from the inside out, so the account never controls a parent in use.
+  for (const path of [...createdPaths].reverse()) {
     const names = path.split('/')
-    inside(directory, names.slice(0, -1), made, (at) =>
+    inside(directory, names.slice(0, -1), createdPaths, (at) =>
       lchownSync(below(at, names.at(-1)!), account.uid, account.gid),
     )
   }
@@ -173,22 +178,22 @@ function placeOne(
   return true
 }
 
-/** Makes the directories on the way that are not there. */
+/** Runs `work` in a subdirectory, creating any missing directories along the path. */
 function inside(
   at: Held,
   [name, ...others]: readonly string[],
-  made: Set<string>,
+  createdPaths: Set<string>,
   work: (at: Held) => void,
   before = '',
 ): void {
   if (name === undefined) return work(at)
   const path = before + name
-  if (!made.has(path)) {
+  if (!createdPaths.has(path)) {
     mkdirSync(below(at, name), 0o755)
-    made.add(path)
+    createdPaths.add(path)
   }
   using next = directoryIn(at, name)
-  inside(next, others, made, work, `${path}/`)
+  inside(next, others, createdPaths, work, `${path}/`)
 }
 
 export function makeUnlessThere(at: Opened, name: string): void {
@@ -220,8 +225,8 @@ interface Gathering {
 }
 
 export function collectSmall(root: Opened, request: CollectSmall): SmallTree | undefined {
-  const { tranche, task, patterns: texts, bytesMax } = request
-  const patterns = parseOutputPatterns(texts)
+  const { tranche, task, patterns: globs, bytesMax } = request
+  const patterns = parseOutputPatterns(globs)
   if (!patterns.ok) return undefined
   const all: Gathering = {
     wanted: openWanted(patterns.value, true),
@@ -235,9 +240,9 @@ export function collectSmall(root: Opened, request: CollectSmall): SmallTree | u
   return unlessOdd(() => {
     using parent = directoryIn(root, tranche)
     using directory = directoryIn(parent, String(task))
-    if (texts.length > 0) gather(all, directory, '')
+    if (globs.length > 0) gather(all, directory, '')
     using own = directoryIn(directory, reservedName)
-    for (const name of streamNames) takeStream(all, own, name)
+    for (const name of streamNames) addStream(all, own, name)
     const found = manifestFrom(all.files, all.directories)
     if (!found.ok) throw new NotSmall()
     const manifest = request.attributes === true ? found.value : withoutAttributes(found.value)
@@ -249,8 +254,8 @@ export function collectSmall(root: Opened, request: CollectSmall): SmallTree | u
   })
 }
 
-/** A scheduler may write both into one file. */
-function takeStream(all: Gathering, own: Held, name: string): void {
+/** Adds a stream if it exists. A scheduler may write both streams to one file. */
+function addStream(all: Gathering, own: Held, name: string): void {
   let found: Held
   try {
     found = held(below(own, name), O_PATH | O_NOFOLLOW)
@@ -259,7 +264,7 @@ function takeStream(all: Gathering, own: Held, name: string): void {
     throw error
   }
   using stream = found
-  take(all, stream, name)
+  addFile(all, stream, name)
 }
 
 function gather(all: Gathering, directory: Held, path: string): void {
@@ -279,11 +284,11 @@ function gather(all: Gathering, directory: Held, path: string): void {
       using inner = directoryIn(directory, name)
       gather(all, inner, child)
     } else if (stats.isSymbolicLink() || all.wanted.isShadowed(child)) throw new NotSmall()
-    else if (all.wanted.takes(child, 'file')) take(all, found, child)
+    else if (all.wanted.takes(child, 'file')) addFile(all, found, child)
   }
 }
 
-function take(all: Gathering, found: Held, path: string): void {
+function addFile(all: Gathering, found: Held, path: string): void {
   const stats = fstatSync(found.fd)
   all.bytes += stats.size
   if (all.bytes > all.bytesMax) throw new NotSmall()
@@ -291,7 +296,7 @@ function take(all: Gathering, found: Held, path: string): void {
   all.wanted.note(path, 'file')
 }
 
-/** Adds the file's bytes to `chunks`. Only for what has at most one chunk. */
+/** Reads a file of at most one chunk and adds its bytes to `chunks`. */
 export function readSmallFile(
   found: Held,
   {
@@ -317,7 +322,7 @@ export function readSmallFile(
   return withTime({ path, executable, sizeBytes: size, chunks: [hash] }, stats)
 }
 
-/** Gives the tasks that are left to the thorough way. */
+/** Deletes task directories. Returns the tasks that are left to the general path. */
 export function removeSmall(
   root: Opened,
   { tranche, tasks }: { tranche: string; tasks: readonly number[] },

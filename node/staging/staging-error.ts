@@ -1,38 +1,36 @@
-// Errors while files are staged, each with a code for the caller.
+// Defines the errors of file staging, each with a code for the caller.
 
 import { formatBytes } from '../../protocol/base/units.ts'
 import { codeOf, Failure } from '../system/failure.ts'
 
 export type StagingCode =
-  /** No room in the spool: quota or disk. */
+  /** The spool's quota or disk is full. */
   | 'SPOOL_FULL'
-  /** The spool holds something that we never wrote. */
+  /** The spool contains data that the daemon did not write. */
   | 'SPOOL_BROKEN'
-  /**
-   * A chunk that must be here is not (or was corrupt and has been removed): fetch the tree again.
-   */
+  /** A required chunk is missing, or was corrupt and has been removed; fetch the tree again. */
   | 'CHUNK_MISSING'
-  /** A peer sent other bytes than were asked for, again and again. */
+  /** A peer repeatedly sent data that does not match the requested hash. */
   | 'CHUNK_MISMATCH'
   /** The peer does not have a chunk of its own tree. */
   | 'CHUNK_ABSENT'
-  /** The peer does not let us have a chunk. */
+  /** The peer denied access to a chunk. */
   | 'CHUNK_REFUSED'
-  /** What a peer calls a tree breaks a rule of staging. */
+  /** A peer's tree violates a staging rule. */
   | 'TREE_REFUSED'
-  /** A peer broke the framing. */
+  /** A peer sent an invalid frame. */
   | 'FRAME_BROKEN'
-  /** A peer's request for chunks cannot be read. */
+  /** A peer's chunk request cannot be parsed. */
   | 'REQUEST_REFUSED'
-  /** The stream ended early; what came is kept, fetching again goes on from there. */
+  /** The stream ended early. Received chunks are retained, so another fetch resumes from there. */
   | 'TRANSFER_INTERRUPTED'
-  /** A file changed while it was read. */
+  /** A file changed while it was being read. */
   | 'FILE_CHANGED'
   /** Too many files or bytes. */
   | 'TREE_TOO_LARGE'
-  /** A file or directory that cannot be staged: outside link, special file, unusable name. */
+  /** A path cannot be staged: a link that leads outside, a special file, or an invalid name. */
   | 'PATH_REFUSED'
-  /** Something in the way in a job's directory, such as a symbolic link. */
+  /** A conflicting entry, such as a symbolic link, exists in a job's directory. */
   | 'PLACE_REFUSED'
 
 export class StagingError extends Failure<StagingCode> {
@@ -42,17 +40,16 @@ export class StagingError extends Failure<StagingCode> {
 export function spoolFull(where: string, need: { sizeBytes: number; limit: string }): StagingError {
   return new StagingError(
     'SPOOL_FULL',
-    `the spool ${where} is full: ${formatBytes(need.sizeBytes)} more do not fit in ` +
-      `${need.limit}; ` +
-      'fetch or cancel finished jobs, or raise the limit in the configuration',
+    `the spool ${where} is full: another ${formatBytes(need.sizeBytes)} would exceed ` +
+      `${need.limit}; fetch or cancel finished jobs, or raise the limit in the configuration`,
   )
 }
 
-/** A failed write as the caller should see it: a full disk is a full spool. */
+/** Converts a write error for the caller: a full disk is reported as a full spool. */
 export function writeError(error: unknown, where: string, sizeBytes: number): unknown {
   const code = codeOf(error)
   if (code !== 'ENOSPC' && code !== 'EDQUOT') return error
-  const full = spoolFull(where, { sizeBytes, limit: `what the disk has left (${code})` })
+  const full = spoolFull(where, { sizeBytes, limit: `the free disk space (${code})` })
   full.cause = error
   return full
 }

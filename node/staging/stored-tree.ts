@@ -1,4 +1,4 @@
-// Stores trees in the chunk store, and loads them by their hashes.
+// Stores trees in the chunk store and loads them by hash.
 
 import type { Hash } from '../../protocol/base/ids.ts'
 import {
@@ -14,13 +14,16 @@ import {
 import type { ChunkStore } from './chunk-store.ts'
 import { StagingError } from './staging-error.ts'
 
-/** Chunks of trees that were stored lately, by tree: only small trees, as tasks leave them. */
-const lately = new WeakMap<ChunkStore, Map<Hash, readonly Hash[]>>()
-const latelyTrees = 1_000
-const latelyChunks = 64
+/**
+ * Caches the chunk lists of recently stored trees, but only small ones, such as typical task
+ * results.
+ */
+const recent = new WeakMap<ChunkStore, Map<Hash, readonly Hash[]>>()
+const recentTreesMax = 1_000
+const recentChunksMax = 64
 
 /**
- * Stores a manifest and retains all of its tree for `owner`; the files' chunks are already there.
+ * Stores a manifest and retains its entire tree for `owner`. The files' chunks must already exist.
  * @throws TREE_TOO_LARGE, SPOOL_FULL
  */
 export async function storeTree(
@@ -36,7 +39,7 @@ export async function storeTree(
   return treeHash
 }
 
-/** As `storeTree`, of what was packed elsewhere; with files' chunks that are not there yet. */
+/** Like `storeTree`, for a tree that is already packed. It may include new file chunks. */
 export async function storePacked(
   store: ChunkStore,
   tree: {
@@ -54,21 +57,21 @@ export async function storePacked(
 }
 
 function noteStored(store: ChunkStore, treeHash: Hash, all: readonly Hash[]): void {
-  if (all.length > latelyChunks) return
-  let trees = lately.get(store)
-  if (!trees) lately.set(store, (trees = new Map<Hash, readonly Hash[]>()))
+  if (all.length > recentChunksMax) return
+  let trees = recent.get(store)
+  if (!trees) recent.set(store, (trees = new Map<Hash, readonly Hash[]>()))
   trees.delete(treeHash)
   trees.set(treeHash, all)
   const [oldest] = trees.keys()
-  if (trees.size > latelyTrees && oldest !== undefined) trees.delete(oldest)
+  if (trees.size > recentTreesMax && oldest !== undefined) trees.delete(oldest)
 }
 
 /**
- * Retains a tree that is here for one more owner. One that was stored lately is not read again.
+ * Retains a stored tree for an additional owner. A recently stored tree is not read again.
  * @throws CHUNK_MISSING, TREE_REFUSED, SPOOL_FULL
  */
 export async function retainTree(store: ChunkStore, treeHash: Hash, owner: string): Promise<void> {
-  const known = lately.get(store)?.get(treeHash)
+  const known = recent.get(store)?.get(treeHash)
   if (known && (await store.has(treeHash))) return store.retain(owner, known)
   const { manifest, packing } = await loadTree(store, treeHash)
   await store.retain(owner, [...chunksOf(manifest).keys(), ...packing])
@@ -81,7 +84,7 @@ export interface LoadedTree {
 }
 
 /**
- * The manifest of a tree whose root, pieces and attributes are here.
+ * Loads the manifest of a tree whose root, pieces and attributes are stored.
  * @throws CHUNK_MISSING, TREE_REFUSED
  */
 export async function loadTree(store: ChunkStore, treeHash: Hash): Promise<LoadedTree> {
@@ -89,7 +92,7 @@ export async function loadTree(store: ChunkStore, treeHash: Hash): Promise<Loade
 }
 
 /**
- * The manifest as it is transferred, with the attributes as one of its files.
+ * Loads the manifest in its transfer form, in which the attributes are one of its files.
  * @throws CHUNK_MISSING, TREE_REFUSED
  */
 export async function loadPackedTree(store: ChunkStore, treeHash: Hash): Promise<LoadedTree> {
@@ -100,7 +103,7 @@ export async function loadPackedTree(store: ChunkStore, treeHash: Hash): Promise
   return { manifest: manifest.value, packing: [...root.value.chunks, treeHash] }
 }
 
-/** @throws CHUNK_MISSING */
+/** Applies the attributes file of a packed tree to its manifest. @throws CHUNK_MISSING */
 export async function withAttributes(
   store: ChunkStore,
   treeHash: Hash,
@@ -112,7 +115,7 @@ export async function withAttributes(
   return { manifest, packing: [...file.chunks, ...packed.packing] }
 }
 
-/** The chunks of a tree without its files; none if the tree is no longer here. */
+/** Returns the metadata chunks of a tree, or none if the tree is no longer stored. */
 export async function packingOf(store: ChunkStore, treeHash: Hash): Promise<readonly Hash[]> {
   try {
     return (await loadTree(store, treeHash)).packing
@@ -133,12 +136,12 @@ async function joinChunks(
 }
 
 export function treeRefused(treeHash: Hash, why: string): StagingError {
-  return new StagingError('TREE_REFUSED', `tree ${treeHash} is refused: ${why}`)
+  return new StagingError('TREE_REFUSED', `tree ${treeHash} was rejected: ${why}`)
 }
 
 async function requireChunk(store: ChunkStore, hash: Hash, treeHash: Hash): Promise<Buffer> {
   const bytes = await store.read(hash)
   if (bytes) return bytes
-  const what = `chunk ${hash} of tree ${treeHash} is not here`
+  const what = `chunk ${hash} of tree ${treeHash} is missing`
   throw new StagingError('CHUNK_MISSING', `${what}; fetch the tree again`)
 }

@@ -1,9 +1,9 @@
-// Fetches a tree from another site by its hash: first root and manifest, then the missing chunks.
-// Each is checked and stored as it arrives, so a new fetch after an interruption asks only for the
-// rest. Chunks that another fetch has asked for are waited for, and not asked for twice.
+// Fetches a tree from another site by hash: first the root and manifest, then the missing chunks.
+// Each chunk is verified and stored as it arrives, so a fetch after an interruption requests only
+// the rest. A chunk that another fetch has requested is awaited instead of requested twice.
 //
-// Memory: three chunks a fetch. Time: the caller's signal ends everything. The source has a
-// deadline for a silent peer, and each request has one by its size.
+// Each fetch buffers at most three large chunks. The caller's signal aborts everything. The source
+// has a timeout for a silent peer, and each request has one that depends on its size.
 
 import type { Hash } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
@@ -22,58 +22,56 @@ import { chunksPerRequest, encodeRequest, openFrameReader, type FrameReader } fr
 import { StagingError } from './staging-error.ts'
 import { loadPackedTree, treeRefused, withAttributes } from './stored-tree.ts'
 
-/** One peer. Its stream ends only when the peer has sent all; an interruption is thrown. */
+/** One peer. Its stream ends only after the peer has sent everything; an interruption throws. */
 export interface ChunkSource {
   fetch(header: string, signal: AbortSignal, bytesExpected: number): AsyncIterable<Uint8Array>
 }
 
 export interface TransferProgress {
-  /** Of the distinct chunks of the tree's files, with what was here from the start. */
+  /** Counts the distinct chunks of the tree's files, including those that were already stored. */
   readonly bytesDone: number
   readonly bytesTotal: number
-  /** Chunks dropped because their bytes were not what was asked for. */
+  /** Number of chunks discarded because their data did not match the request. */
   readonly mismatches: number
 }
 
 export interface FetchOptions {
   readonly source: ChunkSource
-  /** What the peer knows these chunks under, such as the contract id. */
+  /** The name under which the peer serves these chunks, such as the contract id. */
   readonly scope: string
   readonly treeHash: Hash
   readonly store: ChunkStore
-  /** Retains the tree's chunks from the moment its manifest is known, also when the fetch fails. */
+  /** Retains the tree's chunks as soon as its manifest is known, even if the fetch fails. */
   readonly owner: string
   readonly signal: AbortSignal
   readonly onProgress?: (progress: TransferProgress) => void
-  /** The largest size of the tree's files, as its owner has stated before. */
+  /** Maximum total size of the tree's files, as previously declared by its owner. */
   readonly bytesMax?: number
 }
 
 const requestBytes = 256 * 1024 * 1024
 const triesMax = 3
-/**
- * A slower transfer (below 32 KB/s) is interrupted after a while. The chunks that came are kept.
- */
-const leastBytesPerMs = 32
+/** A transfer slower than 32 KB/s eventually times out. The received chunks are retained. */
+const bytesPerMsMin = 32
 const slackMs = 60_000
 const buffersPerFetch = 3
-/** Chunks up to this size have buffers of their own, and so many are stored together. */
+/** Chunks up to this size get their own buffers and are stored in batches. */
 const smallBytesMax = 64 * 1024
-const smallAtOnce = 64
+const smallBatchSize = 64
 
 /**
- * Brings a tree's manifest here, with the attributes as one of its files.
- * @throws TREE_REFUSED and what `fetchTree` throws
+ * Fetches a tree's manifest, in which the attributes are one of its files.
+ * @throws TREE_REFUSED and the errors of `fetchTree`
  */
 export async function fetchManifest(
   options: Omit<FetchOptions, 'onProgress' | 'owner'>,
 ): Promise<{ readonly manifest: Manifest; readonly packing: readonly Hash[] }> {
   const { store, treeHash } = options
   for (let tries = 1; ; tries++) {
-    await bring(options, new Map([[treeHash, undefined]]), () => undefined)
+    await fetchChunks(options, new Map([[treeHash, undefined]]), () => undefined)
     try {
       const root = await store.read(treeHash)
-      if (root) await bring(options, piecesOf(treeHash, root), () => undefined)
+      if (root) await fetchChunks(options, piecesOf(treeHash, root), () => undefined)
       return await loadPackedTree(store, treeHash)
     } catch (error) {
       // A corrupt piece was removed when it was read, so it is fetched again.
@@ -83,16 +81,16 @@ export async function fetchManifest(
 }
 
 /**
- * Brings a whole tree here.
+ * Fetches an entire tree.
  * @throws CHUNK_MISMATCH, CHUNK_ABSENT, CHUNK_REFUSED, TREE_REFUSED, TREE_TOO_LARGE, FRAME_BROKEN,
- *   SPOOL_FULL, TRANSFER_INTERRUPTED (fetch again: what came is kept), the signal's reason
+ * SPOOL_FULL, TRANSFER_INTERRUPTED (another fetch resumes), or the signal's reason
  */
 export async function fetchTree(options: FetchOptions): Promise<Manifest> {
   const { store, owner, onProgress } = options
   const { manifest, packing } = await fetchManifest(options)
   const { bytesMax = Infinity } = options
   if (sizeOf(manifest) > bytesMax) {
-    // In bytes: rounded for people the two may look alike.
+    // The sizes are exact, because rounded values might look identical.
     const sizes = `expected at most ${bytesMax} bytes, got ${sizeOf(manifest)}`
     throw new StagingError('TREE_TOO_LARGE', `tree ${options.treeHash} is too large: ${sizes}`)
   }
@@ -100,7 +98,7 @@ export async function fetchTree(options: FetchOptions): Promise<Manifest> {
   await store.retain(owner, [...chunks.keys(), ...packing])
   let bytesTotal = 0
   for (const length of chunks.values()) bytesTotal += length
-  await bring(options, chunks, ({ bytesLeft, mismatches }) => {
+  await fetchChunks(options, chunks, ({ bytesLeft, mismatches }) => {
     onProgress?.({ bytesDone: bytesTotal - bytesLeft, bytesTotal, mismatches })
   })
   return (await withAttributes(store, options.treeHash, { manifest, packing })).manifest
@@ -113,7 +111,9 @@ function piecesOf(treeHash: Hash, bytes: Uint8Array): Map<Hash, number> {
   return new Map(chunks.map((hash, index) => [hash, chunkLength(sizeBytes, index)]))
 }
 
-/** Chunks that fetches into a store have asked for. Each resolves when it is here or given up. */
+/**
+ * The chunks requested by all fetches into a store. Each resolves when it is stored or abandoned.
+ */
 type Expected = Map<Hash, PromiseWithResolvers<void>>
 const expectedByStore = new WeakMap<ChunkStore, Expected>()
 
@@ -123,8 +123,8 @@ function expectedOf(store: ChunkStore): Expected {
   return expected
 }
 
-/** One fetch: `left` is what it still waits for (hash → length, undefined when not known). */
-interface Bringing {
+/** The state of one fetch. `left` maps the pending chunks to their lengths, if known. */
+interface FetchState {
   readonly options: Omit<FetchOptions, 'onProgress' | 'owner'>
   readonly left: Map<Hash, number | undefined>
   readonly tries: Map<Hash, number>
@@ -134,16 +134,16 @@ interface Bringing {
   report(state: { readonly bytesLeft: number; readonly mismatches: number }): void
 }
 
-async function bring(
-  options: Bringing['options'],
+async function fetchChunks(
+  options: FetchState['options'],
   chunks: ReadonlyMap<Hash, number | undefined>,
-  report: Bringing['report'],
+  report: FetchState['report'],
 ): Promise<void> {
   const { store, signal } = options
   const left = await missingOf(store, chunks)
   let bytesLeft = 0
   for (const length of left.values()) bytesLeft += length ?? 0
-  const bringing: Bringing = {
+  const state: FetchState = {
     options,
     left,
     tries: new Map(),
@@ -152,14 +152,14 @@ async function bring(
     mismatches: 0,
     report,
   }
-  report(bringing)
+  report(state)
   if (bytesLeft > 0) await store.demandRoom(bytesLeft)
   const expected = expectedOf(store)
   while (left.size > 0) {
     signal.throwIfAborted()
     const batch = nextBatch(left, expected)
-    if (batch.length > 0) await claimBatch(bringing, batch)
-    else await awaitOthers(bringing, expected)
+    if (batch.length > 0) await claimBatch(state, batch)
+    else await awaitOthers(state, expected)
   }
 }
 
@@ -177,8 +177,8 @@ async function missingOf(
   return missing
 }
 
-/** The next chunks that no fetch has asked for, within the bounds of a request. */
-function nextBatch(left: Bringing['left'], expected: Expected): Hash[] {
+/** Returns the next chunks that no fetch has requested, within the limits of one request. */
+function nextBatch(left: FetchState['left'], expected: Expected): Hash[] {
   const batch: Hash[] = []
   let bytes = 0
   for (const [hash, length = limits.chunkBytes] of left) {
@@ -190,37 +190,37 @@ function nextBatch(left: Bringing['left'], expected: Expected): Hash[] {
   return batch
 }
 
-/** Other fetches have asked for all that is left: waits for one of them, then looks again. */
-async function awaitOthers(bringing: Bringing, expected: Expected): Promise<void> {
-  const { left, options } = bringing
+/**
+ * Waits for one of the remaining chunks, all of which other fetches have requested, and rechecks.
+ */
+async function awaitOthers(state: FetchState, expected: Expected): Promise<void> {
+  const { left, options } = state
   const [first] = left.keys()
   const pending = first && expected.get(first)?.promise
   if (pending) {
     await unlessAborted(options.signal, (aborted) => Promise.race([pending, aborted]))
   }
-  await takeArrived(
-    bringing,
+  await skipArrived(
+    state,
     [...left.keys()].filter((hash) => !expected.has(hash)),
   )
 }
 
-/** Removes chunks that other fetches have brought, and returns the rest. */
-async function takeArrived(bringing: Bringing, hashes: readonly Hash[]): Promise<Hash[]> {
-  const asked = new Map(hashes.map((hash) => [hash, bringing.left.get(hash)]))
-  const missing = await missingOf(bringing.options.store, asked)
-  for (const hash of hashes) if (!missing.has(hash)) arrived(bringing, hash)
+/** Marks the chunks that other fetches have stored as received, and returns the rest. */
+async function skipArrived(state: FetchState, hashes: readonly Hash[]): Promise<Hash[]> {
+  const requested = new Map(hashes.map((hash) => [hash, state.left.get(hash)]))
+  const missing = await missingOf(state.options.store, requested)
+  for (const hash of hashes) if (!missing.has(hash)) arrived(state, hash)
   return hashes.filter((hash) => missing.has(hash))
 }
 
-function arrived(bringing: Bringing, hash: Hash): void {
-  bringing.bytesLeft -= bringing.left.get(hash) ?? 0
-  bringing.left.delete(hash)
-  bringing.report(bringing)
+function arrived(state: FetchState, hash: Hash): void {
+  state.bytesLeft -= state.left.get(hash) ?? 0
+  state.left.delete(hash)
+  state.report(state)
 }
 
-/**
- * Runs `work` with a promise that rejects when the signal fires; nothing stays registered after.
- */
+/** Runs `work` with a promise that rejects when the signal fires, then removes the listener. */
 async function unlessAborted<T>(
   signal: AbortSignal,
   work: (aborted: Promise<never>) => Promise<T>,
@@ -237,13 +237,13 @@ async function unlessAborted<T>(
   }
 }
 
-async function claimBatch(bringing: Bringing, batch: readonly Hash[]): Promise<void> {
-  const expected = expectedOf(bringing.options.store)
+async function claimBatch(state: FetchState, batch: readonly Hash[]): Promise<void> {
+  const expected = expectedOf(state.options.store)
   for (const hash of batch) expected.set(hash, Promise.withResolvers())
   try {
-    // Another fetch may have brought some after we looked.
-    const missing = await takeArrived(bringing, batch)
-    if (missing.length > 0) await fetchBatch(bringing, missing)
+    // Another fetch may have stored some of them since the last check.
+    const missing = await skipArrived(state, batch)
+    if (missing.length > 0) await fetchBatch(state, missing)
   } finally {
     for (const hash of batch) {
       expected.get(hash)?.resolve()
@@ -252,13 +252,13 @@ async function claimBatch(bringing: Bringing, batch: readonly Hash[]): Promise<v
   }
 }
 
-async function fetchBatch(bringing: Bringing, batch: readonly Hash[]): Promise<void> {
-  const { source, scope, signal } = bringing.options
+async function fetchBatch(state: FetchState, batch: readonly Hash[]): Promise<void> {
+  const { source, scope, signal } = state.options
   const stop = new AbortController()
-  const bytes = batch.reduce((sum, hash) => sum + (bringing.left.get(hash) ?? limits.chunkBytes), 0)
-  // Otherwise a peer that sends a byte now and then would never end.
-  const inTime = clock.deadline(slackMs + Math.ceil(bytes / leastBytesPerMs))
-  const ends = AbortSignal.any([signal, inTime])
+  const bytes = batch.reduce((sum, hash) => sum + (state.left.get(hash) ?? limits.chunkBytes), 0)
+  // Without a deadline, a peer that sends an occasional byte could stall the fetch forever.
+  const deadline = clock.deadline(slackMs + Math.ceil(bytes / bytesPerMsMin))
+  const ends = AbortSignal.any([signal, deadline])
   try {
     await unlessAborted(ends, async (aborted) => {
       const both = AbortSignal.any([ends, stop.signal])
@@ -269,10 +269,10 @@ async function fetchBatch(bringing: Bringing, batch: readonly Hash[]): Promise<v
         return next.done ? undefined : next.value
       })
       try {
-        await receiveBatch(bringing, batch, reader)
+        await receiveBatch(state, batch, reader)
       } finally {
         stop.abort()
-        // Not awaited, because a source that ignores its signal must not delay us.
+        // Not awaited, because a source that ignores its signal must not delay the caller.
         iterator.return?.().then(undefined, () => undefined)
       }
     })
@@ -283,39 +283,39 @@ async function fetchBatch(bringing: Bringing, batch: readonly Hash[]): Promise<v
 
 function interrupted(cause: unknown): StagingError {
   const why = messageOf(cause)
-  const what = `the transfer was interrupted (${why}); fetching again goes on from here`
+  const what = `the transfer was interrupted (${why}); another fetch will resume it`
   return new StagingError('TRANSFER_INTERRUPTED', what, cause)
 }
 
 /**
- * Takes the frames in order while up to three large chunks, or many small ones, are being stored;
- * ends with all of them stored.
+ * Reads the frames in order while up to three large chunks, or many small ones, are being stored.
+ * Returns once all of them are stored.
  */
 async function receiveBatch(
-  bringing: Bringing,
+  state: FetchState,
   batch: readonly Hash[],
   reader: FrameReader,
 ): Promise<void> {
-  const { left, slots } = bringing
+  const { left, slots } = state
   const failures: unknown[] = []
   const small: Promise<void>[] = []
   const store = (hash: Hash, bytes: Buffer): Promise<void> =>
-    keep(bringing, hash, bytes).catch((error: unknown) => void failures.push(error))
+    storeChunk(state, hash, bytes).catch((error: unknown) => void failures.push(error))
   const lengths = batch.map((hash) => left.get(hash) ?? limits.chunkBytes)
   const lengthMax = Math.max(...lengths)
-  let unmet: StagingError | undefined
+  let unavailable: StagingError | undefined
   try {
     for (const [index, hash] of batch.entries()) {
       const content = await reader.head(hash)
       if (typeof content === 'string') {
-        unmet ??= unmetError(hash, content)
+        unavailable ??= unavailableError(hash, content)
         continue
       }
       if (content <= smallBytesMax) {
         const bytes = Buffer.allocUnsafeSlow(content)
         await reader.fill(bytes)
         small.push(store(hash, bytes))
-        if (small.length === smallAtOnce) await Promise.all(small.splice(0))
+        if (small.length === smallBatchSize) await Promise.all(small.splice(0))
         if (failures.length > 0) break
         continue
       }
@@ -336,36 +336,36 @@ async function receiveBatch(
     await Promise.all([...small, ...slots.map((slot) => slot.busy)])
   }
   if (failures.length > 0) throw failures[0]
-  if (unmet) throw unmet
+  if (unavailable) throw unavailable
 }
 
-async function keep(bringing: Bringing, hash: Hash, bytes: Buffer): Promise<void> {
-  const { options, left, tries } = bringing
+async function storeChunk(state: FetchState, hash: Hash, bytes: Buffer): Promise<void> {
+  const { options, left, tries } = state
   const length = left.get(hash)
-  let isRight = length === undefined || length === bytes.length
-  if (isRight) {
+  let isValid = length === undefined || length === bytes.length
+  if (isValid) {
     try {
       await options.store.put(hash, bytes)
     } catch (error) {
       if (codeOf(error) !== 'CHUNK_MISMATCH') throw error
-      isRight = false
+      isValid = false
     }
   }
-  if (isRight) {
-    arrived(bringing, hash)
+  if (isValid) {
+    arrived(state, hash)
     return
   }
-  bringing.mismatches++
+  state.mismatches++
   const count = (tries.get(hash) ?? 0) + 1
   tries.set(hash, count)
-  bringing.report(bringing)
+  state.report(state)
   if (count < triesMax) return
-  const what = `the peer sent wrong bytes for chunk ${hash} ${count} times`
-  throw new StagingError('CHUNK_MISMATCH', `${what}; its spool may be damaged, try another time`)
+  const what = `the peer sent invalid data for chunk ${hash} ${count} times`
+  throw new StagingError('CHUNK_MISMATCH', `${what}; its spool may be corrupt, try again later`)
 }
 
-function unmetError(hash: Hash, content: 'absent' | 'refused'): StagingError {
+function unavailableError(hash: Hash, content: 'absent' | 'refused'): StagingError {
   return content === 'absent'
-    ? new StagingError('CHUNK_ABSENT', `the peer does not have chunk ${hash} (any more)`)
-    : new StagingError('CHUNK_REFUSED', `the peer does not let us have chunk ${hash}`)
+    ? new StagingError('CHUNK_ABSENT', `the peer does not have chunk ${hash}`)
+    : new StagingError('CHUNK_REFUSED', `the peer denied access to chunk ${hash}`)
 }

@@ -1,6 +1,6 @@
-// Builds a manifest from files, and stores their chunks. A file that cannot be taken, or that
-// exceeds a limit, is listed as a problem, so that the other files are still returned. Only a full
-// spool ends the work.
+// Builds a manifest from files and stores their chunks. A file that cannot be read or exceeds a
+// limit is listed as a problem, so that the other files are still returned. Only a full spool
+// aborts the build.
 
 import type { Stats } from 'node:fs'
 import type { FileHandle } from 'node:fs/promises'
@@ -28,17 +28,19 @@ import type { Problem } from './walk.ts'
 
 export interface BuildOptions {
   readonly store: ChunkStore
-  /** The limit for new and changed files. The standard streams have the same limit again. */
+  /**
+   * Size limit for new and changed files. The standard streams have a separate limit of this size.
+   */
   readonly bytesMax: number
   /** The files that the task started with. */
   readonly inputs?: Manifest | undefined
-  /** Inputs that have not changed are left out of the tree. */
+  /** Omits unchanged inputs from the tree. */
   readonly isChangedOnly?: boolean | undefined
 }
 
 export interface BuiltTree {
   readonly manifest: Manifest
-  /** The first of the files that are missing from the manifest, and the number of all. */
+  /** The first few files that were omitted from the manifest, and their total number. */
   readonly problems: readonly Problem[]
   readonly problemCount: number
   readonly overflow?: Overflow
@@ -47,7 +49,7 @@ export interface BuiltTree {
 export interface TreeBuilder {
   /** @throws SPOOL_FULL */
   file(path: string, handle: FileHandle, stats: Stats): Promise<void>
-  /** A file whose chunks are in the store. */
+  /** Adds a file whose chunks are already stored. */
   stored(file: ManifestFile): void
   emptyDirectory(path: string): void
   /** Returns whether the task started with this link. */
@@ -68,7 +70,7 @@ export function openTreeBuilder(options: BuildOptions): TreeBuilder {
   const directories = new Set<string>()
   const links = new Map<string, ManifestLink>()
   const problems: Problem[] = []
-  const [found, taken] = [
+  const [found, admitted] = [
     { files: 0, bytes: 0, streams: 0 },
     { files: 0, bytes: 0, streams: 0 },
   ]
@@ -81,13 +83,13 @@ export function openTreeBuilder(options: BuildOptions): TreeBuilder {
     const [kind, count] = isStream ? (['streams', 0] as const) : (['bytes', 1] as const)
     found[kind] += sizeBytes
     found.files += count
-    if (taken[kind] + sizeBytes > bytesMax || taken.files + count > filesMax) {
+    if (admitted[kind] + sizeBytes > bytesMax || admitted.files + count > filesMax) {
       hasOverflow = true
-      problem({ path, reason: 'limit', problem: 'exceeds the limit for results' })
+      problem({ path, reason: 'limit', problem: 'exceeds the result limit' })
       return false
     }
-    taken[kind] += sizeBytes
-    taken.files += count
+    admitted[kind] += sizeBytes
+    admitted.files += count
     return true
   }
   const stored = (file: ManifestFile): void => {
@@ -100,7 +102,7 @@ export function openTreeBuilder(options: BuildOptions): TreeBuilder {
     problem,
     stored,
     async file(path, handle, stats) {
-      // Only its content tells whether a file of an input's size has changed.
+      // A file with the size of its input must be hashed to determine whether it has changed.
       const mayBeInput = inputs.get(path)?.sizeBytes === stats.size
       if (!mayBeInput && !admit(path, stats.size)) return
       try {
@@ -113,7 +115,7 @@ export function openTreeBuilder(options: BuildOptions): TreeBuilder {
         if (code === 'EACCES' || code === 'EPERM') {
           problem({ path, reason: 'unreadable', problem: `cannot be read (${code})` })
         } else if (code === 'FILE_CHANGED') {
-          problem({ path, reason: 'changed', problem: 'changed while it was read' })
+          problem({ path, reason: 'changed', problem: 'changed while it was being read' })
         } else {
           throw error
         }
@@ -144,23 +146,25 @@ export function openTreeBuilder(options: BuildOptions): TreeBuilder {
   }
 }
 
-/** Streams get no time, so that tasks with the same output have the same tree. */
+/**
+ * Adds the modification time, except to streams, so that identical output yields identical trees.
+ */
 export function withTime(file: ManifestFile, { mtimeMs }: Stats): ManifestFile {
   return streamNames.includes(file.path) ? file : { ...file, modifiedEpochUs: epochUsOf(mtimeMs) }
 }
 
-/** Of what was found, directories that turned out to have something in them included. */
+/** Builds a manifest from the collected entries. `directories` may include non-empty ones. */
 export function manifestFrom(
   files: ReadonlyMap<string, ManifestFile>,
   directories: ReadonlySet<string>,
   links: readonly ManifestLink[] = [],
 ): Outcome<Manifest, StageRefusal> {
-  const inhabited = ancestorsOf([...files.keys(), ...directories])
-  const empty = [...directories].filter((path) => !inhabited.has(path) && !files.has(path))
+  const nonEmpty = ancestorsOf([...files.keys(), ...directories])
+  const empty = [...directories].filter((path) => !nonEmpty.has(path) && !files.has(path))
   return manifestOf({ files: [...files.values()], directories: empty, links })
 }
 
-/** Every directory that has one of `paths` below it. */
+/** Returns every directory that contains one of `paths`. */
 function ancestorsOf(paths: readonly string[]): Set<string> {
   const ancestors = new Set<string>()
   for (const path of paths) {

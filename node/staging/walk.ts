@@ -1,9 +1,9 @@
-// Walks a directory tree that may be hostile, and returns its regular files. A link is followed
-// only if it stays inside the root. Fifos, sockets and devices are never opened. Anything that
-// cannot be taken is listed as a problem, and the walk goes on.
+// Walks a possibly hostile directory tree and returns its regular files. A link is followed only if
+// it stays inside the root. Fifos, sockets and devices are never opened. Anything that cannot be
+// collected is listed as a problem, and the walk continues.
 //
-// Bounds: entries looked at, and depth (by the length of a path). Loops of links end at the
-// directory that is its own ancestor.
+// The number of entries and the depth (through the path length) are bounded. A link loop ends at
+// the directory that is its own ancestor.
 
 import type { Dir, Stats } from 'node:fs'
 import { opendir, readlink, type FileHandle } from 'node:fs/promises'
@@ -23,27 +23,31 @@ export interface Problem {
 }
 
 export interface Walk {
-  /** Where the walk begins; links must stay below it. */
+  /** The starting directory; links must stay below it. */
   readonly root: FileHandle
-  /** The root's place in the paths: '' or a path without a trailing '/'. */
+  /** The root's prefix in reported paths: '' or a path without a trailing '/'. */
   readonly prefix: string
-  /** Asked before an entry is opened; false leaves it out, with all below it. */
+  /** Called before an entry is opened; false skips the entry and everything below it. */
   enters(path: string): boolean
   takes(path: string, kind: 'file' | 'directory'): boolean
-  /** A regular file to read; `handle` only names it (reopenForReading) and is closed afterwards. */
+  /**
+   * Receives a regular file as an O_PATH handle (see reopenForReading), which is closed afterward.
+   */
   file(path: string, handle: FileHandle, stats: Stats): Promise<void>
   emptyDirectory(path: string): void
-  /** A symbolic link and its content. True: it is no problem if the walk cannot follow it. */
+  /**
+   * Receives a symbolic link and its target. True suppresses the problem if it cannot be followed.
+   */
   link?(path: string, target: string): boolean
   problem(problem: Problem): void
   readonly signal?: AbortSignal | undefined
 }
 
-/** How many entries a walk looks at before it gives up. A job may have made millions. */
+/** Maximum number of entries that a walk examines. A job may have created millions. */
 export const walkEntriesMax = 4 * limits.filesPerManifest
-const filesAtOnce = 4
+const fileConcurrency = 4
 
-/** @throws TREE_TOO_LARGE when there are more than walkEntriesMax entries; what `file` throws */
+/** @throws TREE_TOO_LARGE if there are more than walkEntriesMax entries, or the errors of `file` */
 export async function walkTree(walk: Walk): Promise<void> {
   const rootPath = await realPathOf(walk.root)
   const state = { walk, rootPath, entries: 0 }
@@ -56,7 +60,7 @@ interface State {
   entries: number
 }
 
-/** An ancestor on the way down, by device and inode. */
+/** The ancestors of the current directory, by device and inode. */
 type Ancestors = readonly string[]
 
 async function walkDirectory(
@@ -69,12 +73,16 @@ async function walkDirectory(
   const stats = await directory.stat()
   const identity = `${stats.dev}:${stats.ino}`
   if (ancestors.includes(identity)) {
-    walk.problem({ path, reason: 'link', problem: 'is a link to a directory above it (a loop)' })
+    walk.problem({
+      path,
+      reason: 'link',
+      problem: 'is a link to one of its parent directories (a loop)',
+    })
     return
   }
   let listing: Dir
   try {
-    // Latin-1 keeps the bytes of names that are not UTF-8.
+    // Latin-1 preserves the bytes of names that are not UTF-8.
     listing = await opendir(pathOf(directory), { encoding: 'latin1', bufferSize: 256 })
   } catch (error) {
     walk.problem({ path, reason: 'unreadable', problem: `cannot be listed (${codeOf(error)})` })
@@ -82,7 +90,7 @@ async function walkDirectory(
   }
   let isEmpty = true
   const inner: { path: string; name: Buffer }[] = []
-  await inParallel(listing, filesAtOnce, async (entry) => {
+  await inParallel(listing, fileConcurrency, async (entry) => {
     isEmpty = false
     countEntry(state)
     const name = Buffer.from(entry.name, 'latin1')
@@ -96,7 +104,7 @@ async function walkDirectory(
   }
 }
 
-/** The entry's path, when the walk is to look at it. */
+/** Returns the entry's path, or undefined if the walk skips it. */
 function childPath(walk: Walk, path: string, name: Buffer): string | undefined {
   const before = path === '' ? '' : `${path}/`
   const text = name.toString('utf8')
@@ -107,13 +115,13 @@ function childPath(walk: Walk, path: string, name: Buffer): string | undefined {
     walk.problem({ path: child, reason: 'name', problem })
     return undefined
   }
-  const fault = pathFault(child)
-  if (fault === undefined) return child
-  walk.problem({ path: child, reason: 'name', problem: `${faultTexts[fault]}; rename it` })
+  const error = pathFault(child)
+  if (error === undefined) return child
+  walk.problem({ path: child, reason: 'name', problem: `${faultTexts[error]}; rename it` })
   return undefined
 }
 
-/** Hands out a file; true when the entry is a directory to descend into. */
+/** Passes a file to the callback. Returns true if the entry is a directory to descend into. */
 async function visit(
   state: State,
   directory: FileHandle,
@@ -148,14 +156,14 @@ async function descend(
   if (!resolved) return
   const { found, stats } = resolved
   try {
-    // A job may have replaced it since, but only a directory can be listed.
+    // A job may have replaced the entry in the meantime, and only a directory can be listed.
     if (stats.isDirectory()) await walkDirectory(state, found, path, ancestors)
   } finally {
     await found.close()
   }
 }
 
-/** Names what the entry is or, when it is a link, what it leads to inside the root. */
+/** Returns a handle for the entry or, for a link, for its target inside the root. */
 async function resolve(
   state: State,
   directory: FileHandle,
@@ -164,26 +172,26 @@ async function resolve(
 ): Promise<{ readonly found: FileHandle; readonly stats: Stats } | undefined> {
   const { walk, rootPath } = state
   let found: FileHandle | undefined
-  let isKept = false
+  let isPreserved = false
   try {
     found = await openAny(directory, name)
     const stats = await found.stat()
     if (!stats.isSymbolicLink()) return { found, stats }
     await found.close()
     found = undefined
-    isKept = walk.link?.(path, await readlink(below(directory, name))) ?? false
+    isPreserved = walk.link?.(path, await readlink(below(directory, name))) ?? false
     found = await openFollowing(directory, name)
     const real = await realPathOf(found)
     if (isWithin(real, rootPath)) return { found, stats: await found.stat() }
-    const problem = `is a symbolic link that leaves the directory (to ${quoted(real)})`
-    const isWanted = walk.takes(path, 'file') || walk.takes(path, 'directory')
-    if (isWanted && !isKept) walk.problem({ path, reason: 'link', problem })
+    const problem = `is a symbolic link that points outside the directory (to ${quoted(real)})`
+    const isSelected = walk.takes(path, 'file') || walk.takes(path, 'directory')
+    if (isSelected && !isPreserved) walk.problem({ path, reason: 'link', problem })
   } catch (error) {
     const code = codeOf(error)
     if (code === '' || code === 'EMFILE' || code === 'ENFILE') throw error
-    const problem = found ? `cannot be opened (${code})` : `leads nowhere (${code})`
+    const problem = found ? `cannot be opened (${code})` : `is a broken link (${code})`
     const reason = found ? 'unreadable' : 'link'
-    if (walk.takes(path, 'file') && !isKept) walk.problem({ path, reason, problem })
+    if (walk.takes(path, 'file') && !isPreserved) walk.problem({ path, reason, problem })
   }
   await found?.close()
   return undefined

@@ -1,6 +1,6 @@
-// Manages the directories of jobs: `<spool>/<tranche>/<task>/`, with our own `.gridnode/` inside. A
-// task that is placed again gets a new one. Every path is walked from the spool's handle, name by
-// name, and nothing outside the spool is written or deleted.
+// Manages job directories: `<spool>/<tranche>/<task>/`, each containing a `.gridnode/`. A task that
+// is placed again gets a new directory. Every path is resolved name by name from the spool's
+// handle, and nothing outside the spool is written or deleted.
 
 import {
   chmod,
@@ -51,7 +51,7 @@ import { storePacked } from './stored-tree.ts'
 
 export interface Peeked {
   readonly bytes: Uint8Array
-  /** Where the next peek goes on. */
+  /** The offset for the next peek. */
   readonly offset: number
   readonly sizeBytes: number
 }
@@ -59,13 +59,13 @@ export interface Peeked {
 export interface Workspace {
   directory(trancheId: TrancheId, taskIndex: number): string
   /**
-   * Makes the directory, its `.gridnode/` and the tree's files. May be repeated after a crash.
+   * Creates the directory, its `.gridnode/` and the tree's files. Can be repeated after a crash.
    * @throws CHUNK_MISSING, PLACE_REFUSED, SPOOL_FULL
    */
   place(manifest: Manifest, directory: string, signal?: AbortSignal): Promise<void>
   /**
-   * Makes the directories of many tasks with a few small files each. Returns the tasks for which
-   * that did not work, which need `place`.
+   * Creates the directories of many tasks with a few small files each. Returns the tasks for which
+   * that failed, which need `place`.
    */
   placeSmall(request: Omit<PlaceSmall, 'freeBytesMin'>): Promise<readonly number[]>
   /** @throws TREE_TOO_LARGE, SPOOL_FULL */
@@ -74,17 +74,17 @@ export interface Workspace {
     patterns: readonly OutputPattern[],
     options: CollectOptions,
   ): Promise<Collected>
-  /** The first of these files that the task has created in its `.gridnode/`. */
+  /** Returns the first of these files that the task has created in its `.gridnode/`. */
   marker<Name extends string>(directory: string, names: readonly Name[]): Promise<Name | undefined>
-  /** At most `bytesMax` bytes of the job's output so far; none while there is no output file. */
+  /** Reads at most `bytesMax` bytes of the job's output, or none if there is no output file yet. */
   peek(
     directory: string,
     stream: 'stdout' | 'stderr',
     range: { offset: number; bytesMax: number },
   ): Promise<Peeked>
   /**
-   * What lies at `path` in a job's directory: the beginning of a list, or a piece of a file. Links
-   * are not followed.
+   * Returns the start of a directory listing, or part of a file, at `path` in a job's directory.
+   * Links are not followed.
    * @throws PATH_REFUSED
    */
   look(
@@ -92,29 +92,29 @@ export interface Workspace {
     path: string,
     range: { offset: number; bytesMax: number },
   ): Promise<Looked>
-  /** Makes a job's directory, with all that is in it, another account's; for root only. */
+  /** Transfers ownership of a job's directory and its contents to an account. Requires root. */
   give(directory: string, account: { readonly uid: number; readonly gid: number }): Promise<void>
-  /** Removes a job's directory, and its tranche's when that was the last. Repeating it is fine. */
+  /** Removes a job's directory, and the tranche's directory once it is empty. Idempotent. */
   remove(directory: string): Promise<void>
   removeTasks(trancheId: TrancheId, tasks: readonly number[]): Promise<void>
   close(): Promise<void>
 }
 
 export interface WorkspaceOptions {
-  /** Made when it is not there. */
+  /** Created if it does not exist. */
   readonly spool: string
   readonly store: ChunkStore
-  /** Placing leaves at least this much of the disk free. Default 64 MiB. */
+  /** Minimum disk space to leave free when placing files. The default is 64 MiB. */
   readonly freeBytesMin?: number
-  /** Told when the fast way for small files is lost. */
+  /** Receives a warning if the small-file thread exits. */
   readonly logger?: Pick<Logger, 'warn'>
 }
 
-/** What placing files leaves of the disk, for the database and for others. */
+/** Disk space that staging leaves free for the database and other programs. */
 export const freeBytesMinDefault = 64 * 1024 * 1024
-/** Few at a time, because the thread for small files also collects results, which must not wait. */
-const removedAtOnce = 8
-const placedAtOnce = 64
+/** Batches are small, because the small-file thread also collects results, which must not wait. */
+const removeBatchSize = 8
+const placeBatchSize = 64
 const placedBytesMax = 64 * 1024
 const peekBytesMax = 4 * 1024 * 1024
 
@@ -128,11 +128,11 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
   }
   const root = await openRoot(spool)
   const freeBytesMin = options.freeBytesMin ?? freeBytesMinDefault
-  /** The two names of a job's directory. */
+  /** Returns the tranche and task components of a job's directory. */
   const namesOf = (directory: string): readonly [string, string] => {
     const [tranche, task, ...more] = relative(spool, resolve(directory)).split('/')
     const isOne = tranche && task && more.length === 0 && tranche !== '..' && task !== '..'
-    assert(isOne && isAbsolute(directory), `${directory} is a job's directory in ${spool}`)
+    assert(isOne && isAbsolute(directory), `${directory} must be a job directory in ${spool}`)
     return [tranche, task]
   }
   const opened = async <T>(
@@ -159,16 +159,22 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
     await removeIfEmpty(root, tranche)
   }
   const directoryOf = (trancheId: string, taskIndex: number): string => {
-    assert(Number.isSafeInteger(taskIndex) && taskIndex >= 0, 'a task index is a count')
+    assert(
+      Number.isSafeInteger(taskIndex) && taskIndex >= 0,
+      'a task index must be a non-negative integer',
+    )
     return join(spool, trancheId, String(taskIndex))
   }
   const small = openSmallFiles(root, (cause) => {
-    logger?.warn('small files are staged the slow way until the next start: their thread is gone', {
-      why: messageOf(cause),
-    })
+    logger?.warn(
+      'the small-file thread has exited; staging small files is slower until the next restart',
+      {
+        why: messageOf(cause),
+      },
+    )
   })
   store.keepSmallBy(small)
-  /** Places the small files of a large tree; gives those that are left. */
+  /** Places the small files of a large tree and returns the remaining files. */
   const placeSmallOf = async (
     { files }: Manifest,
     directory: string,
@@ -179,17 +185,17 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
       chunks.length === 1 && sizeBytes <= placedBytesMax
     const left = files.filter((file) => !isSmall(file))
     const all = files.filter(isSmall)
-    for (let at = 0; at < all.length; at += placedAtOnce) {
+    for (let at = 0; at < all.length; at += placeBatchSize) {
       signal?.throwIfAborted()
-      const some = all.slice(at, at + placedAtOnce)
-      const asked = some.map(({ executable, chunks: [hash], ...file }) => ({
+      const batch = all.slice(at, at + placeBatchSize)
+      const params = batch.map(({ executable, chunks: [hash], ...file }) => ({
         ...file,
         mode: executable === 1 ? 0o755 : 0o644,
         hash: hash!,
         source: store.fileOf(hash!),
       }))
-      for (const place of await small.placeChunks({ tranche, task, files: asked })) {
-        left.push(some[place]!)
+      for (const index of await small.placeChunks({ tranche, task, files: params })) {
+        left.push(batch[index]!)
       }
     }
     return left
@@ -197,31 +203,31 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
   return {
     directory: directoryOf,
     async place(manifest, directory, signal) {
-      await requireRoom(root, { spool, sizeBytes: sizeOf(manifest), freeBytesMin })
-      const made: string[] = []
+      await requireSpace(root, { spool, sizeBytes: sizeOf(manifest), freeBytesMin })
+      const created: string[] = []
       try {
-        await using handle = await makeDirectories(root, namesOf(directory), directory, made)
-        // What was there before is not ours to trust.
-        const isNew = made.includes(namesOf(directory)[1])
+        await using handle = await makeDirectories(root, namesOf(directory), directory, created)
+        // The contents of an existing directory cannot be trusted.
+        const isNew = created.includes(namesOf(directory)[1])
         const files = isNew ? await placeSmallOf(manifest, directory, signal) : manifest.files
         const rest = { ...manifest, files }
         await placeTree({ store, root: handle, where: directory, manifest: rest, signal })
       } catch (error) {
-        // Half a tree is of no use.
-        if (made.includes(namesOf(directory)[1])) await remove(directory)
+        // An incomplete tree is useless.
+        if (created.includes(namesOf(directory)[1])) await remove(directory)
         throw error
       }
     },
     async placeSmall(request) {
-      // As in `give`.
+      // The account must be able to traverse the spool, as in `changeOwner`.
       if (request.account) await chmod(pathOf(root), 0o711)
       return small.place({ ...request, freeBytesMin })
     },
     async collect(directory, patterns, collectOptions) {
       const { owner, bytesMax, streams, attributes } = collectOptions
       const [tranche, task] = namesOf(directory)
-      const texts = patterns.map(({ text }) => text)
-      const request = { tranche, task: Number(task), patterns: texts }
+      const globs = patterns.map(({ text }) => text)
+      const request = { tranche, task: Number(task), patterns: globs }
       const tree =
         streams && /^\d+$/.test(task)
           ? await small.collect({ ...request, bytesMax, attributes })
@@ -232,8 +238,8 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
       }
       const collection = { ...collectOptions, store, inputs: await collectOptions.inputs?.() }
       return opened(directory, async (handle) => {
-        const asked = { ...collection, ...request, directory: handle }
-        const collected = streams && /^\d+$/.test(task) && (await collectParts(small, asked))
+        const params = { ...collection, ...request, directory: handle }
+        const collected = streams && /^\d+$/.test(task) && (await collectParts(small, params))
         return collected || collectTree(handle, patterns, collection)
       })
     },
@@ -258,13 +264,13 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
       await chmod(pathOf(root), 0o711)
       await using parent = await openDirectory(root, namesOf(directory)[0])
       await chmod(pathOf(parent), 0o711)
-      await opened(directory, (handle) => giveTree(handle, account))
+      await opened(directory, (handle) => chownTree(handle, account))
     },
     remove,
     async removeTasks(trancheId, tasks) {
-      for (let at = 0; at < tasks.length; at += removedAtOnce) {
-        const some = tasks.slice(at, at + removedAtOnce)
-        for (const task of await small.remove(trancheId, some)) {
+      for (let at = 0; at < tasks.length; at += removeBatchSize) {
+        const batch = tasks.slice(at, at + removeBatchSize)
+        for (const task of await small.remove(trancheId, batch)) {
           await remove(directoryOf(trancheId, task))
         }
       }
@@ -278,55 +284,55 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
 }
 
 /**
- * Root walks the tree while it still belongs to the node, so that nobody can change it meanwhile.
- * Links are given away themselves, not their targets.
+ * Changes ownership as root from the inside out, while the tree still belongs to the daemon and so
+ * cannot be modified. Links themselves are changed, not their targets.
  */
-async function giveTree(
+async function chownTree(
   directory: FileHandle,
   account: { readonly uid: number; readonly gid: number },
 ): Promise<void> {
   const { uid, gid } = account
-  const give = async (path: string): Promise<void> => {
+  const visit = async (path: string): Promise<void> => {
     const entries = await readdir(path, { withFileTypes: true })
     for (const entry of entries) {
       const inside = join(path, entry.name)
-      if (entry.isDirectory()) await give(inside)
+      if (entry.isDirectory()) await visit(inside)
       await lchown(inside, uid, gid)
     }
   }
-  await give(pathOf(directory))
+  await visit(pathOf(directory))
   await chmod(pathOf(directory), 0o700)
-  // The handle's own path is a link to the directory.
+  // Not lchown, because the handle's path is a link to the directory.
   await chown(pathOf(directory), uid, gid)
 }
 
-/** Adds to `made` the names of those that were not there. */
+/** Creates the directories and appends the names of the new ones to `created`. */
 async function makeDirectories(
   root: FileHandle,
   names: readonly string[],
   where: string,
-  made: string[],
+  created: string[],
 ): Promise<FileHandle> {
   for (let tries = 1; ; tries++) {
     try {
       return await openDirectories(root, names, (directory, name) =>
-        makeDirectory(directory, name, () => made.push(name)),
+        makeDirectory(directory, name, () => created.push(name)),
       )
     } catch (error) {
-      // The tranche's directory may be deleted with its last task just when another task comes.
+      // The tranche's directory may be deleted with its last task just as another task is placed.
       if (codeOf(error) !== 'ENOENT' || tries === 3) throw writeError(error, where, 4096)
     }
   }
 }
 
-async function requireRoom(
+async function requireSpace(
   root: FileHandle,
   need: { spool: string; sizeBytes: number; freeBytesMin: number },
 ): Promise<void> {
   const { bavail, bsize } = await statfs(pathOf(root))
   if (need.sizeBytes + need.freeBytesMin <= bavail * bsize) return
-  const free = `${formatBytes(bavail * bsize)} free on the disk`
-  const limit = `${free}, of which ${formatBytes(need.freeBytesMin)} are kept`
+  const free = `the ${formatBytes(bavail * bsize)} of free disk space`
+  const limit = `${free}, less a reserve of ${formatBytes(need.freeBytesMin)}`
   throw spoolFull(need.spool, { sizeBytes: need.sizeBytes, limit })
 }
 
@@ -354,7 +360,7 @@ async function peekFile(
 }
 
 function outputReplaced(stream: string): StagingError {
-  const what = `${reservedName}/${stream} is no longer the file that the job's output goes to`
+  const what = `${reservedName}/${stream} is no longer the job's output file`
   return new StagingError('PATH_REFUSED', `${what}: the job has replaced it`)
 }
 
