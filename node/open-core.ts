@@ -49,7 +49,7 @@ import { progressOf } from './views/jobs/transfer-progress.ts'
 
 const stagingLanes = 8
 const schedulingLanes = 4
-const clearingLanes = 2
+const cleanupLanes = 2
 
 export interface CoreOptions {
   /** Called after an error from which the daemon cannot recover. The event loop has stopped. */
@@ -153,9 +153,9 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
     bidder,
     staging: lanes(stagingLanes),
     scheduling: lanes(schedulingLanes),
-    clearing: lanes(clearingLanes),
+    clearing: lanes(cleanupLanes),
     connectMembers: () => network.setMembers(membersOf(parts)),
-    raiseMark: () => keepMark(parts, loop),
+    raiseMark: () => raiseMark(parts, loop),
     lookSoon: () => pollRequested.notify(),
     giveNotices: () => noticesQueued.notify(),
   }
@@ -199,7 +199,7 @@ async function startDriver(
   )
   await driver.start().catch((cause: unknown) => {
     const why = messageOf(cause)
-    throw new Problem('scheduler', `the ${driver.kind} scheduler cannot be used: ${why}`)
+    throw new Problem('scheduler', `cannot use the ${driver.kind} scheduler: ${why}`)
   })
   const error = driver.isolation?.sandboxFault
   if (error !== undefined) logger.warn('tasks run without a sandbox', { error })
@@ -210,13 +210,13 @@ async function startDriver(
 }
 
 /** Raises the high-water mark, so that an older copy of the database is rejected. */
-function keepMark({ directory, tables, logger, options }: CoreParts, loop: Loop): void {
+function raiseMark({ directory, tables, logger, options }: CoreParts, loop: Loop): void {
   try {
     const head = get(tables, 'ledgerHead', 'head')
     if (head) raiseMarkTo(join(directory, markName), markOf(head))
   } catch (error) {
     loop.stop()
-    logger.error('the node cannot go on; start it again when this is mended', {
+    logger.error('the daemon cannot continue; fix the error and restart it', {
       error: messageOf(error),
     })
     options.onFatal?.(asError(error))
@@ -226,7 +226,7 @@ function keepMark({ directory, tables, logger, options }: CoreParts, loop: Loop)
 function openLoop(
   { logger, store, tables, self, options }: CoreParts,
   { commit, writing }: Pick<Measurements, 'commit'> & Pick<LoopPorts, 'writing'>,
-  act: (effect: Effect) => void,
+  performEffect: (effect: Effect) => void,
 ): Loop {
   return createLoop(self, tables, {
     now: () => clock.now(),
@@ -245,15 +245,15 @@ function openLoop(
         })
     },
     ...(writing && { writing }),
-    perform: act,
+    perform: performEffect,
     broken: (kind, error) => {
-      logger.error('a step broke and was left out; this is a bug of gridnode', {
+      logger.error('a step failed and was skipped; this is a bug in gridnode', {
         kind,
         error: error.stack ?? error.message,
       })
     },
     failed: (error) => {
-      logger.error('the node cannot go on; start it again when this is mended', {
+      logger.error('the daemon cannot continue; fix the error and restart it', {
         error: error.message,
       })
       options.onFatal?.(error)
@@ -263,7 +263,7 @@ function openLoop(
 
 function openLog({ directory, keys, store, tables, snapshots }: CoreParts): Promise<LiveLog> {
   const markPath = join(directory, markName)
-  // A database that is behind its mark was refused before this.
+  // A database that is behind its high-water mark has already been rejected.
   return openLiveLog({
     store,
     logKey: keys.log,
@@ -284,14 +284,14 @@ function openWatch(
   loop: Loop,
 ): Watch {
   const { scheduler } = config
-  const room = spoolRoom({ directory, bytesMax: config.staging.spoolBytesMax, chunks })
+  const space = spoolRoom({ directory, bytesMax: config.staging.spoolBytesMax, chunks })
   return watchScheduler({
     driver,
     loop,
     logger,
     walltimeSecondsMax:
       scheduler.kind === 'embedded' ? scheduler.walltimeSecondsMax : Number.MAX_SAFE_INTEGER,
-    spoolBytesFree: () => room.bytesFree(),
+    spoolBytesFree: () => space.bytesFree(),
     ...config.polling,
   })
 }

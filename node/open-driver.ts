@@ -1,4 +1,4 @@
-// The scheduler that the config names.
+// Creates the driver for the configured scheduler.
 
 import { existsSync, readdirSync, realpathSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -17,7 +17,7 @@ import { slurmDriver } from './scheduler/slurm/driver.ts'
 import { keyPath } from './site/identity.ts'
 import { readLastBackup } from './site/last-backup.ts'
 
-/** Each is a mount in every sandbox, and bubblewrap limits its arguments. */
+/** Each backup is a mount in every sandbox, and bubblewrap limits the number of its arguments. */
 const backupsMax = 1_000
 
 export function driverFor(config: Config, directory: string): Driver {
@@ -76,7 +76,7 @@ function slurmFor(scheduler: SlurmConfig, stateDirectory: string): Driver {
   })
 }
 
-/** Why a config that is right by itself does not do with this scheduler. */
+/** Returns why an otherwise valid configuration cannot be used with this machine and scheduler. */
 export function unusable(config: Config, driver: Driver): string | undefined {
   const {
     market: { bidder },
@@ -89,12 +89,12 @@ export function unusable(config: Config, driver: Driver): string | undefined {
   }
   if (config.accounts.map.length === 0 || driver.abilities.accounts) return undefined
   return (
-    'with the embedded executor, accounts.map needs a node that runs as root, and the ' +
-    'sandbox (bubblewrap): fix that, or remove accounts.map'
+    'with the embedded executor, accounts.map requires a daemon that runs as root and the ' +
+    'bubblewrap sandbox; provide both, or remove accounts.map'
   )
 }
 
-/** The last backup, and the copies of a data directory beside it. */
+/** Returns the last backup and any other copies of a data directory next to it. */
 function knownBackups(directory: string): string[] {
   const target = readLastBackup(directory)?.target
   if (target === undefined) return []
@@ -106,7 +106,7 @@ function knownBackups(directory: string): string[] {
       .filter((path) => existsSync(keyPath(path, 'network')))
       .slice(-backupsMax)
   } catch {
-    // What the daemon cannot list may still be open under its name.
+    // A directory that the daemon cannot list may still be accessible by name.
     return [target]
   }
 }

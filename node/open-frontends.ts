@@ -197,5 +197,5 @@ async function serveLog(
   if (listen === 'off') return
   const server = await startLogServer({ listen, log, logger: logger.with({ part: 'log' }) })
   opened.add(server, (one) => one.stop())
-  logger.info('the ledger is served', { host: listen.host, port: server.port })
+  logger.info('serving the ledger', { host: listen.host, port: server.port })
 }

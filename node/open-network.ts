@@ -1,4 +1,4 @@
-// Opens the network with what the node does about each thing that comes from other sites.
+// Opens the network and connects its callbacks to the event loop and the request handlers.
 
 import type { SiteName } from '../protocol/base/ids.ts'
 import type { Tables } from '../protocol/base/tables.ts'
@@ -40,7 +40,7 @@ export function openNetwork(
     federation: self.federation,
     onMessage: (from, encoded) => loop.push({ kind: 'messageReceived', from, encoded }),
     onPeer: (site, state) => loop.push({ kind: peerEvents[state], site }),
-    onGossip: (topic, from, note) => judge(self, loop, { topic, from, note }),
+    onGossip: (topic, from, note) => validateGossip(self, loop, { topic, from, note }),
     onJoin: (encoded) => admit(watchers, loop, encoded),
     onRequest: (from, request) => serving.request(from, request),
     onFetch: (from, header, signal) => serving.fetch(from, header, signal),
@@ -49,23 +49,24 @@ export function openNetwork(
   })
 }
 
-/** The topics' validator. */
-function judge(
+/** Validates a gossip message and passes an accepted one to the event loop. */
+function validateGossip(
   self: Self,
   loop: Loop,
-  heard: { topic: GossipTopic; from: SiteName; note: string },
+  received: { topic: GossipTopic; from: SiteName; note: string },
 ): GossipVerdict {
   const now = { nowEpochMs: clock.now() }
-  const judged = judgeGossip(viewOf(loop.tables), self, { ...heard, ...now })
+  const judged = judgeGossip(viewOf(loop.tables), self, { ...received, ...now })
   if (judged.verdict === 'accept') loop.push(judged.event)
   return judged.verdict
 }
 
 async function admit(watchers: Watchers, loop: Loop, encoded: string): Promise<string> {
-  const answer = await watchers.ask((request) =>
+  const response = await watchers.ask((request) =>
     loop.push({ kind: 'joinRequested', request, encoded }),
   )
-  if (answer.kind === 'joined') return answer.encoded
-  const refused = answer.kind === 'refused' ? answer : { code: 'internal', detail: 'no answer' }
+  if (response.kind === 'joined') return response.encoded
+  const refused =
+    response.kind === 'refused' ? response : { code: 'internal', detail: 'no response' }
   throw Object.assign(new Error(refused.detail), { code: refused.code.replaceAll('_', '-') })
 }

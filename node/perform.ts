@@ -1,5 +1,6 @@
-// Effects to doors: one line a kind. What takes time runs in lanes, under the name of what it is
-// for, so the same effect asked for twice runs once; its result comes back to the loop as an event.
+// Dispatches the effects of the state machine to the components that perform them. Slow effects run
+// in lanes under a key that names their subject, so an effect requested twice runs once. Its result
+// returns to the loop as an event.
 
 import { unreachable } from '../protocol/base/assert.ts'
 import { rangesValues } from '../protocol/base/ranges.ts'
@@ -36,7 +37,7 @@ export interface PerformParts {
   readonly home: HomeParts
   readonly network: Network
   readonly watchers: Watchers
-  /** Transfers and files; the scheduler's commands; clearing up. */
+  /** Lanes for transfers and files, for scheduler commands, and for cleanup. */
   readonly staging: Lanes
   readonly scheduling: Lanes
   readonly clearing: Lanes
@@ -47,9 +48,9 @@ export interface PerformParts {
   readonly bidder: Bidder
   connectMembers(): void
   giveNotices(): void
-  /** To the newest head, before anything else leaves. */
+  /** Raises the high-water mark to the latest head, before anything else is sent. */
   raiseMark(): void
-  /** The scheduler will have something new to see. */
+  /** Requests a poll, because the scheduler's state has changed. */
   lookSoon(): void
 }
 
@@ -57,7 +58,7 @@ export function perform(parts: PerformParts, effect: Effect): void {
   const { host, home, staging, scheduling, clearing } = parts
   switch (effect.kind) {
     case 'send':
-      // Lost messages are the core's to send again; the network counts them.
+      // The core resends lost messages; the network counts them.
       parts.network.send(effect.to, encodeMessage(effect.message))
       return
     case 'showHead': {
@@ -119,7 +120,7 @@ export function perform(parts: PerformParts, effect: Effect): void {
         async (signal) => {
           const head = { size, root, epoch, closedBy }
           const { holds, detail } = await parts.payers.upTo(payer, head, signal)
-          if (!holds) host.logger.warn('a hold on an allocation is refused', { hold, detail })
+          if (!holds) host.logger.warn('rejected a credit hold on an allocation', { hold, detail })
           host.loop.push({ kind: 'payerReplayed', hold, holds, detail })
         },
         payer,
@@ -194,7 +195,7 @@ export function perform(parts: PerformParts, effect: Effect): void {
     case 'removeTranche': {
       const { tranche } = effect
       return clearing.run(`remove ${tranche}`, async () => {
-        // What still lays out or collects would leave its files behind for ever.
+        // Staging or collection still in progress would leave its files behind permanently.
         await staging.end(`stage ${tranche}`)
         const tasks = get(host.loop.tables, 'hostTranches', tranche)?.tasks ?? []
         for (const task of rangesValues(tasks)) await staging.end(`collect ${tranche}/${task}`)
@@ -202,8 +203,8 @@ export function perform(parts: PerformParts, effect: Effect): void {
       })
     }
     case 'takeResult':
-      // The tranche is in the name: after a lapse another host's result may be due while the first
-      // host's transfer still hangs.
+      // The key includes the tranche: after a lapse, another host's result may be due while the
+      // transfer from the first host still hangs.
       return staging.run(
         `take ${effect.job}/${effect.task} ${effect.tranche}`,
         (signal) => takeResult(home, effect, signal),

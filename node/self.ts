@@ -1,4 +1,4 @@
-// Who this node is, from its keys, its ledger and its config, and who the others are.
+// Derives the site's identity from its keys, ledger and configuration, and lists the other members.
 
 import { fromHex } from '../protocol/base/crypto.ts'
 import type { SiteName } from '../protocol/base/ids.ts'
@@ -14,15 +14,19 @@ import type { Member } from './net/interface.ts'
 import type { Keys } from './site/identity.ts'
 import { Problem } from './system/failure.ts'
 
-/** @throws Problem `config` when the ledger was opened for another site, or not at all */
+/**
+ * Returns the site's identity and settings.
+ *
+ * @throws Problem `config` if the ledger belongs to another site or has not been created
+ */
 export function selfOf(config: Config, keys: Keys<'statement' | 'witness'>, tables: Tables): Self {
   const head = get(tables, 'ledgerHead', 'head')
   if (!head) {
     throw new Problem(
       'config',
-      'this site belongs to no federation yet; ask a member for a ' +
-        "token (gridnode invite) and use it here: 'gridnode join TOKEN'. To found one instead: " +
-        "'gridnode init --found NAME SITE' in another directory",
+      'this site is not in a federation yet; get a token from a member (gridnode invite) and ' +
+        "run 'gridnode join TOKEN' here. To found a federation instead, run 'gridnode init " +
+        "--found NAME SITE' in another directory",
     )
   }
   requireSameSite(config, head)
@@ -42,12 +46,12 @@ function requireSameSite(config: Config, head: LedgerHead): void {
   if (head.site === name) return
   throw new Problem(
     'config',
-    `the config says site.name = "${name}", but this directory is ` +
-      `${head.site}'s; a site keeps its name: set it back`,
+    `the configuration has site.name = "${name}", but this directory belongs to ${head.site}; ` +
+      'a site cannot be renamed, so restore the previous name',
   )
 }
 
-/** Everybody else, where they say they are and where the administrator says to look. */
+/** Returns all other members, with the locally configured addresses before the advertised ones. */
 export function membersOf({
   tables,
   self,

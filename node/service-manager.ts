@@ -1,5 +1,5 @@
-// Tells systemd when the site is up and when it stops, how it is, and that it lives (sd_notify).
-// Node has no unix datagram sockets, so the program `systemd-notify` sends the messages.
+// Notifies systemd of startup, shutdown, status and liveness (sd_notify). Node has no Unix datagram
+// sockets, so the messages are sent with `systemd-notify`.
 
 import { printable } from '../protocol/base/printable.ts'
 import type { HealthResponse } from './http/api/health.ts'
@@ -9,9 +9,11 @@ import { clock, type Timer } from './system/clock.ts'
 import { messageOf } from './system/failure.ts'
 
 export interface ServiceManager {
-  /** Gives what went wrong: a node that runs is worth more than one that is announced. */
+  /**
+   * Sends a notification. Returns any error instead of throwing, so that the daemon keeps running.
+   */
   tell(...lines: readonly string[]): Promise<string | undefined>
-  /** From now on: that the node lives, within the time of the watchdog, and how the site is. */
+  /** Starts sending status updates, and keepalives within the watchdog interval. */
   watch(health: Pick<SiteHealth, 'isAlive' | 'look'>): void
   stop(): void
 }
@@ -20,22 +22,22 @@ const timeoutMs = 30_000
 const watchMsMax = 60_000
 
 /**
- * Does nothing where no service manager asks for messages. Takes its address out of the
- * environment, so that jobs cannot speak for the node.
+ * Returns a client that does nothing unless a service manager requests notifications. Removes the
+ * socket address from the environment, so that jobs cannot send notifications for the daemon.
  */
 export function openServiceManager(env: NodeJS.ProcessEnv): ServiceManager {
   const { NOTIFY_SOCKET: socket, WATCHDOG_USEC: watchdog, PATH: path = '/usr/bin:/bin' } = env
   for (const name of ['NOTIFY_SOCKET', 'WATCHDOG_USEC', 'WATCHDOG_PID']) delete env[name]
   const watchMs = Math.min(watchMsMax, Number(watchdog ?? Infinity) / 2_000)
   let timer: Timer | undefined
-  let told = ''
+  let lastStatus = ''
   const manager: ServiceManager = {
     watch(health) {
       if (!socket) return
       timer = clock.after(
         watchMs,
         () =>
-          void look(health).finally(() => {
+          void report(health).finally(() => {
             if (timer) manager.watch(health)
           }),
       )
@@ -57,25 +59,25 @@ export function openServiceManager(env: NodeJS.ProcessEnv): ServiceManager {
       }
     },
   }
-  const look = async (health: Pick<SiteHealth, 'isAlive' | 'look'>): Promise<void> => {
+  const report = async (health: Pick<SiteHealth, 'isAlive' | 'look'>): Promise<void> => {
     const status = statusOf(await health.look())
     const lines = [
       // Before systemd 246 a message is lost if `systemd-notify` exits before it is read.
       ...(timer ? ['READY=1'] : []),
       ...(watchdog !== undefined && health.isAlive() ? ['WATCHDOG=1'] : []),
-      ...(status === told ? [] : [`STATUS=${status}`]),
+      ...(status === lastStatus ? [] : [`STATUS=${status}`]),
     ]
-    if (lines.length > 0 && (await manager.tell(...lines)) === undefined) told = status
+    if (lines.length > 0 && (await manager.tell(...lines)) === undefined) lastStatus = status
   }
   return manager
 }
 
-/** One line, as `systemctl status` shows it. */
+/** Formats the status line that `systemctl status` shows. */
 function statusOf({ peersUp, peersKnown, findings }: HealthResponse): string {
   const [worst, ...more] = findings.filter(({ severity }) => severity !== 'info')
-  const sites = `${peersUp} of ${peersKnown} other sites can be reached`
+  const sites = `${peersUp} of ${peersKnown} other sites reachable`
   const isDrained = findings.some(({ check }) => check === 'drained')
-  if (!worst) return `${sites}, ${isDrained ? 'drained' : 'all is well'}`
+  if (!worst) return `${sites}, ${isDrained ? 'drained' : 'healthy'}`
   return printable(
     `${sites}; ${worst.severity}: ${worst.text}${more.length > 0 ? ` (+${more.length})` : ''}`,
   )

@@ -1,6 +1,6 @@
-// Serves data to other sites: inputs to the hosts of our jobs, results to the homes of their jobs,
-// the output of running tasks, and the log to every member. The records decide who may have a
-// chunk.
+// Serves data to other sites: inputs to the hosts of local jobs, results and the output of running
+// tasks to their homes, and the ledger to every member. The stored records determine which site may
+// fetch a chunk.
 
 import { toBase64 } from '../protocol/base/crypto.ts'
 import { decode, encode } from '../protocol/base/encoding.ts'
@@ -29,19 +29,21 @@ export interface ServingParts {
   readonly store: ChunkStore
   readonly workspace: Workspace
   readonly log: PeerLog
-  /** Bytes of inputs that left for a contract, for whoever watches the job. */
+  /** Reports the input bytes sent for a contract, for clients that watch the job. */
   onServed(contract: string, bytes: number): void
 }
 
-/** The prefix of a question about a job. Other requests between nodes are JSON. */
+/** Prefix of a job request. Requests without a prefix are JSON. */
 export const askMark = 'gridnode/ask\n'
 
 export function isJobRequest(text: string): boolean {
   return text.startsWith(askMark)
 }
 
-/** Trees whose chunks are kept in memory, because a transfer has many requests. */
-const treesKept = 64
+/**
+ * Number of trees whose chunk sets are cached in memory, because a transfer makes many requests.
+ */
+const cachedTreesMax = 64
 
 /** Handles one kind of request from other sites. */
 export interface RequestHandler {
@@ -64,7 +66,7 @@ export function openServing(parts: ServingParts): Serving {
     const { manifest, packing } = await loadTree(parts.store, tree)
     const set = new Set([...chunksOf(manifest).keys(), ...packing])
     trees.set(tree, set)
-    if (trees.size > treesKept) trees.delete(trees.keys().next().value!)
+    if (trees.size > cachedTreesMax) trees.delete(trees.keys().next().value!)
     return set
   }
   const handlers: RequestHandler[] = []
@@ -89,12 +91,12 @@ export function openServing(parts: ServingParts): Serving {
     request(from, text) {
       const handler = handlers.findLast(({ matches }) => matches(text))
       // A peek has no prefix. Its parser also rejects unknown requests, which newer sites rely on.
-      return handler ? handler.handle(from, text) : answerPeek(parts, from, text)
+      return handler ? handler.handle(from, text) : handlePeek(parts, from, text)
     },
   }
 }
 
-/** The one tree that `from` may have under this scope. */
+/** Returns the only tree that `from` may fetch under this scope. */
 function treeOf(loop: Loop, from: SiteName, scope: string): Hash | undefined {
   const [kind, name = '', task = ''] = scope.split('/')
   if (kind === 'in') {
@@ -120,14 +122,13 @@ const peekShape = record({
 const peekBytesMax = 256 * 1024
 
 /**
- * A home looks at the output of its running task; `over` when the directory is gone or the task
- * ended.
+ * Returns the output of a running task to its home, or `over` if its directory no longer exists.
  */
-async function answerPeek(parts: ServingParts, from: SiteName, text: string): Promise<string> {
+async function handlePeek(parts: ServingParts, from: SiteName, text: string): Promise<string> {
   const value = decode(text, { bytesMax: 1_024 })
-  const asked = value.ok ? shaped(peekShape, value.value) : value
-  if (!asked.ok) return encode({ kind: 'refused', detail: asked.refusal.detail })
-  const { tranche: id, task, stream, offset } = asked.value
+  const params = value.ok ? shaped(peekShape, value.value) : value
+  if (!params.ok) return encode({ kind: 'refused', detail: params.refusal.detail })
+  const { tranche: id, task, stream, offset } = params.value
   const tranche = get(parts.loop.tables, 'hostTranches', id)
   if (tranche?.home !== from) return encode({ kind: 'over' })
   const directory = parts.workspace.directory(id, task)

@@ -27,13 +27,13 @@ export interface RunningNode {
   readonly socketPath: string
   readonly addresses: readonly string[]
   readonly health: SiteHealth
-  /** Reads the config again; the log says what came of it. */
+  /** Reloads the configuration and logs the result. */
   reload(): void
-  /** Idempotent. Ends no running job. */
+  /** Stops the daemon without terminating running jobs. Idempotent. */
   stop(): Promise<void>
 }
 
-/** @throws Problem or StoreError: what keeps the site from starting, and what to do about it */
+/** Starts the daemon. @throws Problem or StoreError, with the cause and the fix */
 export async function start(options: StartOptions): Promise<RunningNode> {
   const directory = resolve(options.directory)
   const configText = readText(join(directory, configFileName))
@@ -58,8 +58,8 @@ export async function start(options: StartOptions): Promise<RunningNode> {
     const lacking = sitesToAsk(storage.tables, self.site)
     if (lacking.length > 0) {
       logger.warn(
-        'this site asks other sites for what its ledger lacks; nothing new is begun with ' +
-          'one before it has answered',
+        'requesting missing ledger entries from other sites; no new work starts with a site ' +
+          'until it has responded',
         { sites: lacking.slice(0, 20), all: lacking.length },
       )
     }
