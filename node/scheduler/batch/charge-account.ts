@@ -1,8 +1,10 @@
-// Adds the account to which a job is charged to the arguments of qsub or bsub.
+// Adds a job's charge account to the arguments of qsub or bsub.
 
 import type { Submission } from '../driver.ts'
 
-/** It replaces a configured one, because schedulers differ in which of two options they use. */
+/**
+ * Replaces any configured account, because schedulers differ in how they treat a repeated option.
+ */
 export function withAccount(
   configured: readonly string[] | undefined,
   option: string,

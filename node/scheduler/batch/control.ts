@@ -1,5 +1,5 @@
-// Checks what may be done to tasks at a command-line scheduler, and leaves notes for their job
-// scripts (job-script.ts): a signal to pass on, a task to run once more.
+// Validates control actions on the tasks of a batch scheduler, and writes the control files that
+// the job script (job-script.ts) reads: signals to forward and requeue requests.
 
 import {
   closeSync,
@@ -19,18 +19,18 @@ import type { BatchPhase, BatchRow, BatchShell, SchedulerDialect } from './diale
 import { requireSuccess } from './shell.ts'
 
 export interface JobNote {
-  /** The extension of the file beside the task's records. */
+  /** File name extension, appended to the base path of the task's records. */
   readonly ending: 'signal' | 'again' | 'last' | 'sh'
   readonly text: string
 }
 
-/** Why the scheduler cannot do it; undefined when it can. */
+/** Returns the reason why the scheduler cannot perform the action, or undefined if it can. */
 export function controlCan(
   { abilities, title }: SchedulerDialect,
-  verb: ControlVerb,
+  action: ControlVerb,
 ): ControlRefusal | undefined {
-  if (verb.kind === 'signal' && !/^[A-Z][A-Z0-9+-]{1,15}$/.test(verb.name)) {
-    const words = `expected the name of a signal such as USR1, got ${JSON.stringify(verb.name)}`
+  if (action.kind === 'signal' && !/^[A-Z][A-Z0-9+-]{1,15}$/.test(action.name)) {
+    const words = `invalid signal ${JSON.stringify(action.name)}: expected a name such as USR1`
     return { reason: 'refused', words }
   }
   const ability = (
@@ -42,12 +42,12 @@ export function controlCan(
       requeue: 'requeue',
       signal: 'signal',
     } as const
-  )[verb.kind]
+  )[action.kind]
   if (abilities[ability]) return undefined
-  return { reason: 'unable', words: `${title} cannot ${verb.kind} a job of ours` }
+  return { reason: 'unable', words: `${title} cannot ${action.kind} gridnode jobs` }
 }
 
-const suits: Readonly<Record<ControlVerb['kind'], readonly BatchPhase[]>> = {
+const applicablePhases: Readonly<Record<ControlVerb['kind'], readonly BatchPhase[]>> = {
   hold: ['queued'],
   release: ['held'],
   suspend: ['running'],
@@ -56,7 +56,7 @@ const suits: Readonly<Record<ControlVerb['kind'], readonly BatchPhase[]>> = {
   requeue: ['running', 'suspended'],
 }
 
-const isDone: Readonly<Record<ControlVerb['kind'], readonly BatchPhase[]>> = {
+const satisfiedPhases: Readonly<Record<ControlVerb['kind'], readonly BatchPhase[]>> = {
   hold: ['held'],
   release: ['queued', 'running', 'suspended'],
   suspend: ['suspended'],
@@ -65,25 +65,26 @@ const isDone: Readonly<Record<ControlVerb['kind'], readonly BatchPhase[]>> = {
   requeue: ['queued', 'held'],
 }
 
-export function isSuited(verb: ControlVerb, phase: BatchPhase): boolean {
-  return suits[verb.kind].includes(phase)
+export function isSuited(action: ControlVerb, phase: BatchPhase): boolean {
+  return applicablePhases[action.kind].includes(phase)
 }
 
 /**
- * The positions of the tasks that the verb applies to. Tasks that are in the wanted state already,
- * or gone, are passed over. Empty when that is true of all.
+ * Returns the positions of the tasks that the action applies to. Skips tasks that are already in
+ * the requested state or no longer exist, so the result may be empty.
  */
 export function suiting(
-  verb: ControlVerb,
+  action: ControlVerb,
   tasks: readonly { readonly position: number }[],
-  places: ReadonlyMap<number, BatchRow>,
+  rowsByPosition: ReadonlyMap<number, BatchRow>,
 ): Outcome<readonly number[], ControlRefusal> {
-  const suited: number[] = []
-  let unsuited: BatchPhase | undefined
-  let passed = 0
+  const applicable: number[] = []
+  let invalidPhase: BatchPhase | undefined
+  let skipped = 0
   for (const { position } of tasks) {
-    const phase = places.get(position)?.phase
-    if (phase !== undefined && suits[verb.kind].includes(phase)) suited.push(position)
+    const phase = rowsByPosition.get(position)?.phase
+    if (phase !== undefined && applicablePhases[action.kind].includes(phase))
+      applicable.push(position)
     else if (
       phase === 'queued' ||
       phase === 'running' ||
@@ -91,25 +92,25 @@ export function suiting(
       phase === 'suspended' ||
       phase === 'stuck'
     ) {
-      if (isDone[verb.kind].includes(phase)) passed++
-      else unsuited ??= phase
-    } else passed++
+      if (satisfiedPhases[action.kind].includes(phase)) skipped++
+      else invalidPhase ??= phase
+    } else skipped++
   }
-  if (suited.length > 0 || passed > 0 || unsuited === undefined) return ok(suited)
-  const words = `expected a task that is ${suits[verb.kind].join(' or ')}, it is ${unsuited}`
+  if (applicable.length > 0 || skipped > 0 || invalidPhase === undefined) return ok(applicable)
+  const words = `the task must be ${applicablePhases[action.kind].join(' or ')}, but it is ${invalidPhase}`
   return refuse({ reason: 'state', words })
 }
 
-/** The note that the job script must find before the scheduler acts. */
-export function noteFor(verb: ControlVerb): JobNote | undefined {
-  if (verb.kind === 'signal') return { ending: 'signal', text: `${verb.name}\n` }
-  if (verb.kind === 'requeue') return { ending: 'again', text: '' }
+/** Returns the control file that must exist before the scheduler performs the action. */
+export function noteFor(action: ControlVerb): JobNote | undefined {
+  if (action.kind === 'signal') return { ending: 'signal', text: `${action.name}\n` }
+  if (action.kind === 'requeue') return { ending: 'again', text: '' }
   return undefined
 }
 
 /**
- * Leaves a note beside each task's records. In a directory of another account it is written as that
- * account, because a link there may lead anywhere.
+ * Writes a control file next to each task's records. In a directory of another account, the file is
+ * written as that account, because a symbolic link there could point anywhere.
  */
 export async function leaveNote(
   shell: BatchShell,
@@ -121,23 +122,26 @@ export async function leaveNote(
   for (const base of bases) {
     const path = `${base}.${ending}`
     if (account) {
-      const act = ending === 'signal' ? 'cat >>"$1"' : 'cat >"$1" && chmod 755 "$1"'
-      const argv = ['/bin/sh', '-c', `mkdir -p "\${1%/*}" && ${act}`, 'sh', path]
+      const write = ending === 'signal' ? 'cat >>"$1"' : 'cat >"$1" && chmod 755 "$1"'
+      const argv = ['/bin/sh', '-c', `mkdir -p "\${1%/*}" && ${write}`, 'sh', path]
       requireSuccess('sh', await shell.run({ argv, input: text, account }, signal))
       continue
     }
     try {
       mkdirSync(dirname(path), { recursive: true })
-      writeNote(path, text, ending === 'signal')
+      writeControlFile(path, text, ending === 'signal')
     } catch (cause) {
-      // The job has closed its directory to us. It gets no note, and only the scheduler ends it.
+      // The job has revoked the daemon's access to its directory. It receives no control file and
+      // can be terminated only by the scheduler.
       if (!['EACCES', 'EPERM'].includes(codeOf(cause))) throw cause
     }
   }
 }
 
-/** Refuses a pipe, and a link to a file of the node, which the job may have put there. */
-function writeNote(path: string, text: string, appends: boolean): void {
+/**
+ * Rejects a FIFO or a link to one of the daemon's files, which the job may have put at the path.
+ */
+function writeControlFile(path: string, text: string, appends: boolean): void {
   const { O_APPEND, O_CREAT, O_NOFOLLOW, O_NONBLOCK, O_WRONLY } = constants
   const flags = O_WRONLY | O_CREAT | O_NOFOLLOW | O_NONBLOCK | (appends ? O_APPEND : 0)
   const handle = openSync(path, flags, 0o755)

@@ -1,10 +1,10 @@
-// The interface between the engine of driver.ts and one command-line scheduler. A dialect turns
-// requests into argument lists, and output into rows. It has no state and starts no process. The
-// engine keeps the submissions, looks each one up before it repeats it, and asks for all tasks in
-// one query.
+// Defines the interface between the batch engine (driver.ts) and a command-line scheduler. A
+// dialect converts requests to argument lists and parses output into rows. It is stateless and
+// starts no processes. The engine stores submissions, looks each one up before retrying it, and
+// polls all tasks with a single query.
 //
-// Invariant: output that a dialect cannot read, or is not sure of, is a SchedulerFailure. A failure
-// ends no task.
+// Invariant: unparsable or ambiguous output causes a SchedulerFailure. A failure never marks a task
+// as finished.
 
 import type { Outcome } from '../../../protocol/base/outcome.ts'
 import type {
@@ -21,47 +21,56 @@ import type {
 import type { RunResult } from '../processes/exec.ts'
 import type { ScriptDialect } from './job-script.ts'
 
-/** A command of the scheduler. */
+/** A scheduler command. */
 export interface BatchCommand {
-  /** The program's name first, without a directory. */
+  /** The first element is the program name, without a directory. */
   readonly argv: readonly string[]
-  /** Its standard input; empty when left out. */
+  /** Standard input. Default: empty. */
   readonly input?: string
-  /** Replaces the dialect's `environment`. The inherited variables are always there. */
+  /** Overrides the dialect's `environment`. Inherited variables are always set. */
   readonly environment?: Readonly<Record<string, string>>
   /**
-   * Runs as this account instead of the node's own. The engine sets it for commands that act on a
-   * submission.
+   * Account to run as instead of the daemon's user. The engine sets it for commands that operate on
+   * a submission.
    */
   readonly account?: LocalAccount | undefined
-  /** Runs as the node even for a submission of another account, because it needs an operator. */
+  /**
+   * Runs as the daemon's user even for another account's submission, because the command requires
+   * operator privileges.
+   */
   readonly asNode?: true
 }
 
-/** Runs commands with the dialect's environment, the configured directory and the time limit. */
+/**
+ * Runs commands with the dialect's environment, the configured program directory and the timeout.
+ */
 export interface BatchShell {
-  /** The variables that commands see, and the directory that they are in. */
+  /** Environment of the commands. */
   readonly environment: Readonly<Record<string, string>>
   path(program: string): string
 
   /**
-   * The answer, whatever the exit code.
+   * Runs a command and returns its result, regardless of the exit code.
    *
-   * @throws SchedulerFailure `missing`, `timeout`, `aborted`, `malformed` (endless output)
+   * @throws SchedulerFailure `missing`, `timeout`, `aborted`, `malformed` (output limit exceeded)
    */
   run(command: BatchCommand, signal: AbortSignal): Promise<RunResult>
   /**
-   * The output of a command that changes nothing.
+   * Runs a read-only command and returns its standard output.
    *
-   * @throws SchedulerFailure also when it ends with another code than 0
+   * @throws SchedulerFailure as `run` does, and also on a nonzero exit code
    */
   ask(argv: readonly string[], signal: AbortSignal): Promise<string>
 }
 
 /**
- * The state of a task. `held`: it waits until it is released. `stuck`: it waits in an error that
- * only an operator can clear, so the engine cancels it and calls it lost. `exited`: the script
- * ended, with any code. `cancelled`: somebody cancelled it. `lost`: its node failed.
+ * State of a task in the scheduler.
+ * - `held`: pending until it is released.
+ * - `stuck`: pending in an error state that only an operator can clear. The engine cancels the task
+ *   and reports it as lost.
+ * - `exited`: the script finished, with any exit code.
+ * - `cancelled`: cancelled by any user.
+ * - `lost`: its node failed.
  */
 export type BatchPhase =
   | 'queued'
@@ -75,41 +84,42 @@ export type BatchPhase =
   | 'cancelled'
   | 'lost'
 
-/** The scheduler's output about a job, a task of an array, or some tasks of an array together. */
+/** Parsed scheduler output for a job, an array task, or a group of array tasks. */
 export interface BatchRow {
   readonly tag: string
   /**
-   * The id of the job or of the whole array, exactly as `readSubmitted` gave it, so that the two
-   * compare.
+   * ID of the job or of the entire array, in exactly the form that `readSubmitted` returns, so that
+   * the two can be compared.
    */
   readonly jobId: string
   /**
-   * Places in `Submission.tasks`, from 0, whatever number the scheduler begins with. Undefined: all
-   * tasks of the submission that no other row names. So it is for a job that is no array, and for
-   * an array whose indexes are no longer shown.
+   * Zero-based positions in `Submission.tasks`, regardless of the scheduler's first array index.
+   * Undefined means all tasks of the submission that no other row covers; this applies to non-array
+   * jobs and to arrays whose indexes are no longer reported.
    */
   readonly positions: readonly number[] | undefined
   readonly phase: BatchPhase
-  /**
-   * When it started. While it waits: when it is expected to start. 0 when the scheduler does not
-   * say.
-   */
+  /** Start time, or the estimated start time while pending. 0 if not reported. */
   readonly startEpochMs: number
-  /** 0 when the scheduler does not say. */
+  /** 0 if not reported. */
   readonly endEpochMs: number
-  /** 0-255, 128 + signal; undefined when the scheduler does not say. */
+  /** 0-255, or 128 + the signal number. Undefined if not reported. */
   readonly exitCode: number | undefined
-  /** The scheduler's reason why it waits, or how it ended; may be empty. */
+  /** The scheduler's pending reason or termination reason. May be empty. */
   readonly reason: string
   /**
-   * It was cancelled after the scheduler had chosen nodes for it, and nothing shows that it ran
-   * there. Without a start record, its node could not start it. So the site ended it, not its
-   * owner.
+   * The job was cancelled after nodes were allocated, and there is no evidence that it ran. If it
+   * has no start record, the node failed to launch it, so the site terminated it and not its owner.
    */
   readonly startFailed?: true
-  /** SIGKILL ended the job script itself, and the scheduler shows neither a cancel nor a limit. */
+  /**
+   * The job script itself was killed by SIGKILL, and the scheduler reports neither a cancellation
+   * nor an exceeded limit.
+   */
   readonly scriptKilled?: true
-  /** For how long an ended job was suspended for the site's own jobs. Nobody pays for that time. */
+  /**
+   * Time for which a finished job was suspended in favor of local jobs. This time is not charged.
+   */
   readonly suspendedMs?: number
   readonly cpuMs?: number
   readonly memoryBytesPeak?: number
@@ -119,20 +129,20 @@ export interface BatchRow {
 export interface KnownJob {
   readonly tag: string
   readonly jobId: string
-  /** The number of its tasks: an array if more than 1. */
+  /** Number of tasks. The job is an array if this is greater than 1. */
   readonly tasks: number
 }
 
 export interface QueryAsk {
-  /** Users whose jobs are ours, the node's own among them; at least one. */
+  /** Users that own the driver's jobs, including the daemon's user. Never empty. */
   readonly users: readonly string[]
-  /** All jobs that have not ended as far as we know, for a scheduler that is asked by ids. */
+  /** All jobs not known to have finished, for schedulers that are queried by job ID. */
   readonly jobs: readonly KnownJob[]
-  /** Only this submission is needed. Others may be left out. */
+  /** Only this submission is required. The query may omit the others. */
   readonly onlyTag?: string
 }
 
-/** A submission that the query no longer shows, and that we have not seen end. */
+/** A submission that the query no longer returns and that was not observed to finish. */
 export interface MissingJob extends KnownJob {
   readonly positions: readonly number[]
   readonly user: string
@@ -140,11 +150,11 @@ export interface MissingJob extends KnownJob {
 
 export interface Target extends KnownJob {
   readonly resources: Resources
-  /** The places of the tasks, ascending, not empty. `all`: every task that has not ended. */
+  /** Task positions, ascending and not empty. `all` selects every unfinished task. */
   readonly positions: readonly number[] | 'all'
   /**
-   * For a verb: `positions` are all tasks that it applies to. Any others that are alive are in
-   * other states.
+   * `positions` includes every task that the control action applies to. Any other active tasks are
+   * in other states.
    */
   readonly allSuited?: true
 }
@@ -152,72 +162,73 @@ export interface Target extends KnownJob {
 export interface JobScript {
   readonly text: string
   /**
-   * The script as a file, for a scheduler that cannot read it from standard input. The file can be
-   * seen on the compute nodes, executed, and read by the account. The engine writes it if the
-   * dialect has `scriptFile`.
+   * Path of the script file, for schedulers that cannot read it from standard input. The file is
+   * visible on the compute nodes, and the account can read and execute it. The engine writes it
+   * only if the dialect sets `scriptFile`.
    */
   readonly path: string
 }
 
 export interface SchedulerDialect {
   readonly kind: Exclude<DriverKind, 'embedded' | 'fake'>
-  /** The name that people use: `Slurm`, `Grid Engine`. */
+  /** Display name, such as `Slurm` or `Grid Engine`. */
   readonly title: string
-  /** What this scheduler can do, as it is configured. */
+  /** Capabilities of this scheduler as configured. */
   readonly abilities: Abilities
   /**
-   * Variables for commands that query and control: a fixed locale, formats of times. PATH, HOME and
-   * the like are always there. A submission gets `submitEnvironment`, because jobs may inherit it.
+   * Environment of query and control commands, such as a fixed locale and time format. PATH, HOME
+   * and similar variables are always set. Submit commands use `submitEnvironment` instead, because
+   * jobs may inherit it.
    */
   readonly environment: Readonly<Record<string, string>>
   readonly submitEnvironment: Readonly<Record<string, string>>
   /**
-   * How the job script learns which task it is and which job it belongs to. The script holds a
-   * user's command in quotes, perhaps over several lines. The submission must make sure that none
-   * of these lines is read as a directive.
+   * Defines how the job script determines its task and job. The script contains the user's quoted
+   * command, which may span several lines. The submit command must ensure that none of these lines
+   * is parsed as a directive.
    */
   readonly script: ScriptDialect
-  /** The scheduler needs the job script as a file. */
+  /** The scheduler requires the job script as a file. */
   readonly scriptFile?: true
 
-  /** One command for all tasks of the submission. */
+  /** Builds a single command that submits all tasks of the submission. */
   submit(submission: Submission, script: JobScript): BatchCommand
   /**
-   * The job's id, or the scheduler's refusal. Output that may hide a submission is a failure: then
-   * the job is looked up by its name (submit.ts).
+   * Returns the job ID or the scheduler's rejection. Throws if the output leaves open whether the
+   * job was submitted; the engine then looks the job up by name (submit.ts).
    */
   readSubmitted(result: RunResult): Outcome<{ readonly jobId: string }, SubmitRefusal>
   /**
-   * For a command that goes on trying for minutes where others refuse: the reason why it waits,
-   * from what it had printed when its time was over.
+   * For submit commands that keep retrying for minutes instead of failing: extracts the rejection
+   * reason from the output printed before the timeout.
    */
-  readWaiting?(words: string): SubmitRefusal | undefined
+  readWaiting?(output: string): SubmitRefusal | undefined
   /**
-   * What could never run here, for schedulers that accept it and let it wait for ever. The engine
-   * itself compares the walltime with the longest queue.
+   * Rejects a submission that can never run, for schedulers that would leave it pending
+   * indefinitely. The engine itself checks the walltime against the longest queue limit.
    */
   refuse?(submission: Submission, capacity: Capacity): SubmitRefusal | undefined
 
-  /** The one query for all jobs. */
-  query(ask: QueryAsk): BatchCommand
-  /** The rows of jobs that have a tag of ours. Others are left out. */
+  /** Builds the single query for all jobs. */
+  query(params: QueryAsk): BatchCommand
+  /** Parses the rows of jobs that have a gridnode tag, and ignores all others. */
   readRows(result: RunResult): readonly BatchRow[]
   /**
-   * The ids of the jobs with this tag, oldest first, for a scheduler whose `query` needs ids.
-   * Without this function, `query` with `onlyTag` finds them.
+   * Returns the IDs of the jobs with this tag, oldest first, for schedulers whose `query` requires
+   * IDs. If this method is absent, the engine uses `query` with `onlyTag`.
    */
   find?(
     shell: BatchShell,
-    ask: { readonly tag: string; readonly users: readonly string[] },
+    params: { readonly tag: string; readonly users: readonly string[] },
     signal: AbortSignal,
   ): Promise<readonly string[]>
   /**
-   * The ends of tasks that the query no longer shows, from the scheduler's accounting or log, by
-   * one or a few commands for all. Called at a bounded rate. Tasks that are not found are left out.
-   * An accounting that is not there or cannot be read gives an empty list.
+   * Reads the final state of tasks that the query no longer returns from the scheduler's accounting
+   * or log, with as few commands as possible. Calls are rate-limited. Omits tasks that are not
+   * found. Returns an empty list if accounting is not set up or is unreadable.
    *
-   * @throws SchedulerFailure when there is an accounting and it does not answer: then no task
-   * counts as lost
+   * @throws SchedulerFailure if accounting is set up but does not respond; no task is then
+   * considered lost
    */
   gone?(
     shell: BatchShell,
@@ -225,43 +236,52 @@ export interface SchedulerDialect {
     signal: AbortSignal,
   ): Promise<readonly BatchRow[]>
 
-  /** Why jobs are stuck, by id, where their rows do not say; by one command. */
+  /**
+   * Queries, with a single command, why jobs are stuck if their rows contain no reason. The result
+   * is keyed by job ID.
+   */
   reasons?(
     shell: BatchShell,
     jobIds: readonly string[],
     signal: AbortSignal,
   ): Promise<ReadonlyMap<string, string>>
 
-  /** Ends tasks that are alive, in a job that is still ours, with as few commands as possible. */
+  /**
+   * Builds as few commands as possible to cancel active tasks of a job that still belongs to the
+   * driver.
+   */
   cancel(target: Target): readonly BatchCommand[]
-  /** Returns when the command has worked, or when the tasks had ended before. Throws otherwise. */
+  /** Throws unless the command succeeded or the tasks had already finished. */
   readCancelled(result: RunResult): void
 
-  /** The commands of a verb that `abilities` declare. The tasks are in the right state. */
-  control(verb: ControlVerb, target: Target): readonly BatchCommand[]
   /**
-   * The arguments before a command that start it where a task of ours runs, with a terminal if
-   * `script` is there. Left out: the scheduler has no such command.
+   * Builds the commands for an action that `abilities` declares. The engine has already validated
+   * the state of the tasks.
+   */
+  control(action: ControlVerb, target: Target): readonly BatchCommand[]
+  /**
+   * Returns the argument prefix that starts a command in the allocation of a running task, with a
+   * terminal if `script` is installed. Absent if the scheduler has no such command.
    */
   enter?(
     shell: BatchShell,
     task: {
       readonly jobId: string
-      /** Undefined when the job is no array. */
+      /** Undefined for a non-array job. */
       readonly position: number | undefined
       readonly directory: string
     },
     signal: AbortSignal,
   ): Promise<readonly string[]>
-  /** Undefined when it is done, or was done before. */
-  readControlled(verb: ControlVerb, result: RunResult): ControlRefusal | undefined
+  /** Returns undefined if the action succeeded or was already in effect. */
+  readControlled(action: ControlVerb, result: RunResult): ControlRefusal | undefined
   /**
-   * Commands that remove what the rows show to hinder tasks of ours. Their failures are passed
-   * over, and they are tried again after the next query.
+   * Builds commands that clear conditions which, according to the rows, block the driver's tasks.
+   * The engine ignores their failures and retries after the next query.
    */
   mend?(rows: readonly BatchRow[]): readonly BatchCommand[]
 
   capacity(shell: BatchShell, signal: AbortSignal): Promise<Capacity>
-  /** The queue of a submission that names none. Undefined when the scheduler decides. */
+  /** Default queue for submissions. Undefined if the scheduler selects the queue. */
   readonly queue: string | undefined
 }

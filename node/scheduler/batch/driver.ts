@@ -1,9 +1,10 @@
-// The engine under every driver of a command-line scheduler. What differs between schedulers is in
-// their dialects.
+// Implements the batch engine, the driver for all command-line schedulers. Scheduler-specific
+// behavior is defined by dialects.
 //
-// Invariants: a tranche is stored before it is submitted, and looked up before it is submitted
-// again. A job is ours only if both its name and its id fit. Output that is missing or cannot be
-// read is a SchedulerFailure, and changes no task. One query gets the state of all tasks.
+// Invariants: a tranche is persisted before it is submitted, and looked up before it is
+// resubmitted. A job belongs to the driver only if both its name and its ID match. Missing or
+// unparsable output causes a SchedulerFailure and changes no task. A single query returns the state
+// of all tasks.
 
 import { mkdirSync, watch } from 'node:fs'
 import { userInfo } from 'node:os'
@@ -53,18 +54,18 @@ import {
 } from './tranches.ts'
 
 export interface BatchConfig extends ShellConfig {
-  /** An absolute path. Only this driver uses it. */
+  /** Absolute path of a directory that only this driver uses. */
   readonly stateDirectory: string
   /**
-   * Whether jobs may use bubblewrap on every compute node; false when left out. With it, a task can
-   * see its directory under the path where it was submitted from.
+   * Whether jobs can use bubblewrap on every compute node. Default: false. If so, a task can see
+   * its directory at the path from which it was submitted.
    */
   readonly bubblewrap?: boolean
-  /** Between SIGTERM and SIGKILL at the end of a walltime; 10 when left out. */
+  /** Delay between SIGTERM and SIGKILL when the walltime expires. Default: 10. */
   readonly graceSeconds?: number
   /**
-   * For so long after its start, a job of an array begins further tasks of the array; 0 when left
-   * out. The scheduler is asked for that much more time.
+   * Time after its start during which an array job starts additional tasks of the array. It is
+   * added to the time limit requested from the scheduler. Default: 0.
    */
   readonly worklifeSeconds?: number
 }
@@ -79,11 +80,14 @@ export class BatchDriver implements Driver {
   readonly #scheduler: Scheduler
   readonly #listeners: (() => void)[] = []
   #session: Session | undefined
-  /** Of the queues that `lookAt` has named. */
+  /** Dialects for the queues passed to `trackQueues`. */
   #named: readonly { readonly name: string; readonly dialect: SchedulerDialect }[] = []
   readonly lookAt?: (queues: readonly string[]) => void
 
-  /** @param forQueue the same with this queue as the one where tasks go; absent: there are none */
+  /**
+   * @param forQueue creates the same dialect with another default queue; omitted if the scheduler
+   * has no queues
+   */
   constructor(
     dialect: SchedulerDialect,
     config: BatchConfig,
@@ -102,7 +106,7 @@ export class BatchDriver implements Driver {
     this.#scheduler = { dialect, shell: this.#shell, user: userInfo().username }
   }
 
-  /** Works before the scheduler can be reached. */
+  /** Succeeds even if the scheduler is unreachable. */
   async start(): Promise<void> {
     if (this.#session) return
     const store = trancheStore<Note>(join(this.#config.stateDirectory, 'tranches'))
@@ -127,7 +131,7 @@ export class BatchDriver implements Driver {
       session.hints = watch(this.#hintDirectory, () => this.#hint(session))
       session.hints.on('error', () => session.hints?.close())
     } catch {
-      // This machine has no file watches left. The regular queries are enough.
+      // The machine has run out of file watches. Periodic polling is sufficient.
     }
     watchRecords(session, () => this.#hint(session))
     this.#session = session
@@ -171,8 +175,8 @@ export class BatchDriver implements Driver {
     const session = this.#ready(signal)
     const tranche = session.tranches.get(tag)
     if (tranche?.jobId !== undefined) return tranche.jobId
-    // A lost answer may have led to two jobs. Start records let each task run in only one of them,
-    // and the first one counts as the submission.
+    // A lost response may have resulted in two jobs. Start records ensure that each task runs in
+    // only one of them, and the oldest job is treated as the submission.
     const users = usersOf(this.#scheduler, session)
     const found = this.#dialect.find
       ? await this.#dialect.find(this.#shell, { tag, users }, signal)
@@ -198,33 +202,38 @@ export class BatchDriver implements Driver {
     if (!tranche) return
     const jobId = await this.find(tag, signal)
     if (jobId === undefined) return
-    const wanted = unended(tranche, taskIndexes)
-    if (wanted.length === 0) return
-    for (const task of wanted) task.cancelled = true
+    const requested = unfinishedTasks(tranche, taskIndexes)
+    if (requested.length === 0) return
+    for (const task of requested) task.cancelled = true
     remember(session, tranche, jobId)
-    // Only jobs that are alive, and still ours by name: schedulers use ids again.
+    // Cancel only active jobs whose name still matches, because schedulers reuse job IDs.
     const rows = await askRows(this.#scheduler, session, signal, tag)
-    const places = placeRows(rows, jobId, tranche.tasks.length)
-    const alive = [...places].filter(([, { phase }]) => isAlive(phase)).map(([place]) => place)
-    const isWhole = wanted.length === unended(tranche, 'all').length
-    const jobs = isWhole ? alive : await this.#jobsToEnd(tranche, wanted, signal)
-    const positions = jobs.filter((place) => alive.includes(place))
+    const rowsByPosition = placeRows(rows, jobId, tranche.tasks.length)
+    const alive = [...rowsByPosition]
+      .filter(([, { phase }]) => isAlive(phase))
+      .map(([position]) => position)
+    const isEntireJob = requested.length === unfinishedTasks(tranche, 'all').length
+    const jobs = isEntireJob ? alive : await this.#jobsToEnd(tranche, requested, signal)
+    const positions = jobs.filter((position) => alive.includes(position))
     if (positions.length === 0) return
-    const meant = positions.length === alive.length ? 'all' : positions
-    await endJobs(this.#scheduler, { tranche, jobId, positions: meant }, signal)
+    const selected = positions.length === alive.length ? 'all' : positions
+    await endJobs(this.#scheduler, { tranche, jobId, positions: selected }, signal)
     this.#hint(session)
   }
 
-  /** The jobs to end. Tasks that have not started are locked first, so that no job starts them. */
+  /**
+   * Returns the positions of the jobs to cancel. First locks the tasks that have not started, so
+   * that no job starts them.
+   */
   async #jobsToEnd(
     { submission: { account }, tasks: all, worklifeSeconds }: Tranche,
-    wanted: readonly BatchTask[],
+    requested: readonly BatchTask[],
     signal: AbortSignal,
   ): Promise<number[]> {
-    if (worklifeSeconds === 0) return wanted.map(({ position }) => position)
+    if (worklifeSeconds === 0) return requested.map(({ position }) => position)
     const shell = this.#shell
-    const locked = await lockTasks(shell, { tasks: wanted, state: 'cancelled', account }, signal)
-    const others = wanted.filter((task) => !locked.includes(task))
+    const locked = await lockTasks(shell, { tasks: requested, state: 'cancelled', account }, signal)
+    const others = requested.filter((task) => !locked.includes(task))
     const running = await beginNoFurther(shell, { all, tasks: others, account }, signal)
     return [
       ...locked.map(({ position }) => position),
@@ -241,7 +250,7 @@ export class BatchDriver implements Driver {
     const jobId = tranche && (await this.find(tag, signal))
     const task = tranche?.tasks.find((one) => one.taskIndex === taskIndex)
     if (!tranche || jobId === undefined || !task) {
-      return refuse({ reason: 'state', words: 'no such task is here' })
+      return refuse({ reason: 'state', words: 'task not found' })
     }
     const { submission } = tranche
     const at = { dialect: this.#dialect, shell: this.#shell }
@@ -251,58 +260,58 @@ export class BatchDriver implements Driver {
   async control(
     tag: string,
     taskIndexes: readonly number[] | 'all',
-    verb: ControlVerb,
+    action: ControlVerb,
     signal: AbortSignal,
   ): Promise<Outcome<undefined, ControlRefusal>> {
     const session = this.#ready(signal)
-    const refusal = controlCan(this.#dialect, verb)
+    const refusal = controlCan(this.#dialect, action)
     if (refusal) return refuse(refusal)
     const tranche = session.tranches.get(tag)
     const jobId = tranche && (await this.find(tag, signal))
     if (!tranche || jobId === undefined) return ok(undefined)
-    const wanted = unended(tranche, taskIndexes)
-    if (wanted.length === 0) return ok(undefined)
+    const requested = unfinishedTasks(tranche, taskIndexes)
+    if (requested.length === 0) return ok(undefined)
     const rows = await askRows(this.#scheduler, session, signal, tag)
-    const places = placeRows(rows, jobId, tranche.tasks.length)
+    const rowsByPosition = placeRows(rows, jobId, tranche.tasks.length)
     const { account } = tranche.submission
     const shared = tranche.worklifeSeconds > 0
-    if (shared) followJobs(tranche.tasks, places)
-    const suited = suiting(verb, wanted, rowsOfTasks(tranche.tasks, places))
-    if (!suited.ok) return suited
+    if (shared) followJobs(tranche.tasks, rowsByPosition)
+    const applicable = suiting(action, requested, rowsOfTasks(tranche.tasks, rowsByPosition))
+    if (!applicable.ok) return applicable
     let tasks: readonly BatchTask[] = tranche.tasks.filter(({ position }) =>
-      suited.value.includes(position),
+      applicable.value.includes(position),
     )
-    if (verb.kind !== 'hold' && verb.kind !== 'release') await haveBegun(tasks, signal)
-    if (shared) tasks = await this.#secure(tranche, tasks, verb, signal)
+    if (action.kind !== 'hold' && action.kind !== 'release') await haveBegun(tasks, signal)
+    if (shared) tasks = await this.#prepareControl(tranche, tasks, action, signal)
     if (tasks.length === 0) return ok(undefined)
     const positions = tasks.map(({ jobPosition }) => jobPosition)
     const bases = tasks.map(({ base }) => base)
-    const note = noteFor(verb)
-    if (note) await leaveNote(this.#shell, bases, note, account, signal)
-    const all = [...places].every(
-      ([place, { phase }]) => !isAlive(phase) || positions.includes(place),
+    const file = noteFor(action)
+    if (file) await leaveNote(this.#shell, bases, file, account, signal)
+    const all = [...rowsByPosition].every(
+      ([position, { phase }]) => !isAlive(phase) || positions.includes(position),
     )
     const target = targetOf(tranche, jobId, all ? 'all' : positions)
-    const allSuited = [...places].every(
-      ([place, { phase }]) => !isSuited(verb, phase) || positions.includes(place),
+    const allSuited = [...rowsByPosition].every(
+      ([position, { phase }]) => !isSuited(action, phase) || positions.includes(position),
     )
-    const meant: Target = { ...target, ...(allSuited ? { allSuited } : {}) }
-    for (const command of this.#dialect.control(verb, meant)) {
+    const selected: Target = allSuited ? { ...target, allSuited } : target
+    for (const command of this.#dialect.control(action, selected)) {
       const result = await this.#shell.run({ ...command, account }, signal)
-      const said = this.#dialect.readControlled(verb, result)
-      if (!said) continue
-      if (note) await takeNoteBack(this.#shell, bases, note, account, signal)
-      return refuse(said)
+      const rejection = this.#dialect.readControlled(action, result)
+      if (!rejection) continue
+      if (file) await takeNoteBack(this.#shell, bases, file, account, signal)
+      return refuse(rejection)
     }
     this.#hint(session)
     return ok(undefined)
   }
 
   /**
-   * Makes sure that no other job of the tranche undoes the verb. Returns the tasks that it still
-   * applies to.
+   * Ensures that no other job of the tranche undoes the action. Returns the tasks that the action
+   * still applies to.
    */
-  async #secure(
+  async #prepareControl(
     { submission: { account }, tasks: all }: Tranche,
     tasks: readonly BatchTask[],
     { kind }: ControlVerb,
@@ -329,9 +338,10 @@ export class BatchDriver implements Driver {
   }
 
   #ready(signal: AbortSignal): Session {
-    if (signal.aborted) throw new SchedulerFailure('aborted', 'the caller gave up', signal.reason)
+    if (signal.aborted)
+      throw new SchedulerFailure('aborted', 'aborted by the caller', signal.reason)
     if (this.#session) return this.#session
-    throw new SchedulerFailure('stopped', `the driver of ${this.#dialect.title} is not started`)
+    throw new SchedulerFailure('stopped', `the ${this.#dialect.title} driver is not started`)
   }
 
   #hint(session: Session): void {
@@ -345,15 +355,15 @@ export class BatchDriver implements Driver {
     signal: AbortSignal,
   ): Promise<Outcome<{ readonly localId: string }, SubmitRefusal>> {
     const { tag } = submission
-    const fault = faultOf(submission) ?? this.#viewFault(submission)
-    if (fault) return refuse({ reason: 'refused', words: fault })
+    const problem = faultOf(submission) ?? this.#checkView(submission)
+    if (problem) return refuse({ reason: 'refused', words: problem })
     const known = session.tranches.get(tag)
     if (known) {
       const localId = await this.find(tag, signal)
       if (localId !== undefined) return ok({ localId })
     }
-    const never = await this.#couldNeverRun(session, submission, signal)
-    if (never) return refuse(never)
+    const rejected = await this.#couldNeverRun(session, submission, signal)
+    if (rejected) return refuse(rejected)
     const tranche: Tranche = known ?? {
       sequence: ++session.sequence,
       submission,
@@ -371,14 +381,14 @@ export class BatchDriver implements Driver {
     const walltimeSeconds = resources.walltimeSeconds + tranche.worklifeSeconds
     const { gpuModel, ...others } = resources
     const model = modelHere(gpuModel, capacity?.gpuModels)
-    const asked: Submission = {
+    const request: Submission = {
       ...submission,
       resources: { ...others, walltimeSeconds, ...(model !== undefined && { gpuModel: model }) },
       ...(queues && { queue: queues.map(({ name }) => name).join(',') }),
     }
     const environment = this.#dialect.submitEnvironment
-    const command = { environment, ...this.#dialect.submit(asked, script), account }
-    const answer = await handIn(
+    const command = { environment, ...this.#dialect.submit(request, script), account }
+    const outcome = await handIn(
       this.#scheduler,
       {
         command,
@@ -387,16 +397,16 @@ export class BatchDriver implements Driver {
       },
       signal,
     )
-    if (!answer.ok) {
+    if (!outcome.ok) {
       await this.forget(tag)
-      return answer
+      return outcome
     }
-    remember(session, tranche, answer.value.jobId)
+    remember(session, tranche, outcome.value.jobId)
     this.#hint(session)
-    return ok({ localId: answer.value.jobId })
+    return ok({ localId: outcome.value.jobId })
   }
 
-  /** As much as the longest queue allows. Jobs of several nodes run one task each. */
+  /** Returns the worklife, capped by the queue's time limit. Multi-node jobs run one task each. */
   #worklifeOf(session: Session, submission: Submission): number {
     const { tasks, resources } = submission
     const capacity = capacityFor(submission, session.capacity)
@@ -405,10 +415,10 @@ export class BatchDriver implements Driver {
     const queues =
       fitting ?? (capacity && queuesOf(submission, capacity, this.#dialect.queue)) ?? []
     const limits = queues.map((queue) => queue.walltimeSecondsMax)
-    // A job that is submitted to several queues has to be within the limits of each.
+    // A job that is submitted to several queues must satisfy the limits of each.
     const longest = fitting ? Math.min(...limits) : Math.max(0, ...limits)
-    const room = longest - resources.walltimeSeconds
-    return Math.max(0, Math.min(this.#config.worklifeSeconds ?? 0, room))
+    const headroom = longest - resources.walltimeSeconds
+    return Math.max(0, Math.min(this.#config.worklifeSeconds ?? 0, headroom))
   }
 
   async #script(
@@ -423,20 +433,23 @@ export class BatchDriver implements Driver {
     const base = tasks[0]?.base ?? ''
     const path = `${base}.sh`
     if (this.#dialect.scriptFile) {
-      const note = { ending: 'sh', text } as const
-      await leaveNote(this.#shell, [base], note, submission.account, signal)
+      const file = { ending: 'sh', text } as const
+      await leaveNote(this.#shell, [base], file, submission.account, signal)
     }
     return { text, path }
   }
 
-  #viewFault({ seenAt }: Submission): string | undefined {
+  #checkView({ seenAt }: Submission): string | undefined {
     if (seenAt === undefined) return undefined
     return this.abilities.seenAt
       ? seenAtFault(seenAt)
-      : 'expected no path to show the directory under: scheduler.bubblewrap is not set'
+      : 'cannot mount the task directory at the submission path: scheduler.bubblewrap is not set'
   }
 
-  /** Most schedulers accept a job over their limits, and let it wait for ever. */
+  /**
+   * Rejects a job that exceeds the scheduler's limits. Most schedulers would accept it and leave it
+   * pending indefinitely.
+   */
   async #couldNeverRun(
     session: Session,
     submission: Submission,
@@ -446,16 +459,18 @@ export class BatchDriver implements Driver {
     const capacity = capacityFor(submission, seen) ?? seen
     const refusal = this.#dialect.refuse?.(submission, capacity)
     if (refusal) return refusal
-    const asked = queuesOf(submission, capacity, this.#dialect.queue)
-    const most = Math.max(0, ...asked.map((queue) => queue.walltimeSecondsMax))
-    const came = submission.resources.walltimeSeconds
-    if (asked.length === 0 || came <= most) return undefined
-    const words = `expected at most ${most} seconds of walltime, got ${came}; ask for less`
+    const candidates = queuesOf(submission, capacity, this.#dialect.queue)
+    const limit = Math.max(0, ...candidates.map((queue) => queue.walltimeSecondsMax))
+    const walltime = submission.resources.walltimeSeconds
+    if (candidates.length === 0 || walltime <= limit) return undefined
+    const words = `walltime of ${walltime} seconds exceeds the limit of ${limit}; request less`
     return { reason: 'tooLarge', words }
   }
 }
 
-/** What there is for a submission: that of the queue that it names, if we were told of that. */
+/**
+ * Returns the capacity of the submission's queue if it is tracked, otherwise the default capacity.
+ */
 function capacityFor(
   { queue }: Pick<Submission, 'queue'>,
   capacity: Capacity | undefined,
@@ -463,18 +478,18 @@ function capacityFor(
   return capacity?.named?.find(({ name }) => name === queue)?.capacity ?? capacity
 }
 
-function unended(tranche: Tranche, taskIndexes: readonly number[] | 'all'): BatchTask[] {
+function unfinishedTasks(tranche: Tranche, taskIndexes: readonly number[] | 'all'): BatchTask[] {
   return tranche.tasks
     .filter((task) => task.status.kind !== 'ended')
     .filter((task) => taskIndexes === 'all' || taskIndexes.includes(task.taskIndex))
 }
 
-/** Sorts ids that begin with a number, the oldest first. */
+/** Orders job IDs by their numeric prefix, oldest first. */
 function byNumber(a: string, b: string): number {
   return Number.parseInt(a, 10) - Number.parseInt(b, 10)
 }
 
-/** The job whose script has started a task of this tranche. */
+/** Returns the ID of a job whose script has started a task of this tranche. */
 function claimedBy(tranche: Tranche | undefined): string | undefined {
   for (const { base } of tranche?.tasks ?? []) {
     const start = readStart(base)

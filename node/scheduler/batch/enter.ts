@@ -1,5 +1,6 @@
-// Starts a process beside a running task of a batch scheduler, by the scheduler's own command or by
-// the job script. The process has the task's resources and account, and ends with the task.
+// Starts a process inside a running task of a batch scheduler, through a scheduler command or
+// through the job script. The process uses the task's resources and account, and is terminated when
+// the task finishes.
 
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import type { ControlRefusal, Entered, Submission } from '../driver.ts'
@@ -26,7 +27,7 @@ export async function enterBatchTask(
   signal: AbortSignal,
 ): Promise<Outcome<Entered, ControlRefusal>> {
   if (task.status.kind !== 'running') {
-    return refuse({ reason: 'state', words: 'the task does not run now' })
+    return refuse({ reason: 'state', words: 'the task is not running' })
   }
   const view = viewArguments(submission.seenAt)
   if (!dialect.enter) {
@@ -37,10 +38,10 @@ export async function enterBatchTask(
   const position = submission.tasks.length > 1 ? task.jobPosition : undefined
   const at = { jobId, position, directory }
   const { account } = submission
-  // The scheduler may show a job to its owner alone.
-  const ask: BatchShell['ask'] = async (argv, stop) =>
+  // The scheduler may show a job only to its owner.
+  const outputAsOwner: BatchShell['ask'] = async (argv, stop) =>
     requireSuccess(argv[0] ?? '', await shell.run({ argv, account }, stop))
-  const [program = '', ...args] = await dialect.enter({ ...shell, ask }, at, signal)
+  const [program = '', ...args] = await dialect.enter({ ...shell, ask: outputAsOwner }, at, signal)
   const own = renamedVariables(taskEnvironment(submission, task.taskIndex))
   return ok({
     prefix: [

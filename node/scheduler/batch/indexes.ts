@@ -1,11 +1,14 @@
-// Reads and writes lists of array indexes, as batch schedulers have them. Pure.
+// Parses and formats the array index lists of batch schedulers. Pure.
 
-/** More than any array that we submit has. Larger ones of others are not worth the memory. */
+/**
+ * Exceeds the size of any array that the driver submits. Larger arrays of other users are not
+ * expanded, to save memory.
+ */
 const indexesMax = 1_000_000
 
 /**
- * Reads `7`, `0-3,9` or `1-7:2`, each perhaps with `%5` (how many may run at once). Null for
- * anything else.
+ * Parses `7`, `0-3,9` or `1-7:2`, with an optional concurrency limit such as `%5`. Returns null for
+ * any other input.
  */
 export function parseIndexes(text: string): number[] | null {
   const indexes: number[] = []
@@ -20,14 +23,14 @@ export function parseIndexes(text: string): number[] | null {
   return indexes
 }
 
-/** `0-3,7` */
+/** Formats indexes as in `0-3,7`. */
 export function formatIndexes(indexes: readonly number[]): string {
   return ranges(indexes)
     .map(([first, last]) => (first === last ? `${first}` : `${first}-${last}`))
     .join(',')
 }
 
-/** The numbers as ranges, ascending, both ends included. */
+/** Groups indexes into ascending, inclusive ranges. */
 export function ranges(indexes: readonly number[]): [first: number, last: number][] {
   const found: [number, number][] = []
   for (const index of indexes.toSorted((a, b) => a - b)) {

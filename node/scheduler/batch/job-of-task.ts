@@ -1,10 +1,10 @@
-// Finds out which job of the scheduler runs which task. An array has a job for each task. A job
-// that has time left when its task has ended goes on with other tasks (job-script.ts). The jobs of
-// those other tasks are then not needed.
+// Tracks which scheduler job runs which task. An array has one job per task. A job that has time
+// left after its task finishes runs other tasks (job-script.ts), whose own jobs are then no longer
+// needed.
 //
-// Invariants: only the process that makes a task's start record may start the task. So the driver
-// makes that record itself where a task must not start. A job is suspended, signalled or ended for
-// a task only after it has been told to begin no further one.
+// Invariants: only the process that creates a task's start record may start the task, so the driver
+// creates the record itself to prevent a start. A job is suspended, signaled or cancelled on behalf
+// of a task only after it has been instructed not to start further tasks.
 
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
@@ -16,26 +16,26 @@ import type { BatchRow, BatchShell } from './dialect.ts'
 import { requireSuccess } from './shell.ts'
 import { endByRecord, isAlive, type BatchTask } from './task-state.ts'
 
-/** The positions of a tranche, a line each. */
+/** Size limit of a `.next` file, which lists positions of a tranche, one per line. */
 const indexBytesMax = 64 * 1024
 
 /**
- * Reads which tasks the jobs of a tranche have begun since the last call. Ends the tasks that ran
- * in these jobs before.
+ * Reads which tasks the jobs of a tranche have started since the last call, and marks the preceding
+ * tasks of those jobs as finished.
  */
 export function followJobs(
   tasks: readonly BatchTask[],
-  places: ReadonlyMap<number, BatchRow>,
+  rowsByPosition: ReadonlyMap<number, BatchRow>,
 ): void {
   for (const { position, base, ownJob } of tasks) {
-    const phase = places.get(position)?.phase
-    const runs = phase === 'running' || phase === 'suspended'
-    if (!runs && (ownJob.isOver || (phase !== undefined && isAlive(phase)))) continue
+    const phase = rowsByPosition.get(position)?.phase
+    const isRunning = phase === 'running' || phase === 'suspended'
+    if (!isRunning && (ownJob.isOver || (phase !== undefined && isAlive(phase)))) continue
     const lines = readRecord(`${base}.next`, indexBytesMax)?.text.split('\n').slice(0, -1) ?? []
     for (const line of lines.slice(ownJob.read)) {
       const next = /^\d{1,6}$/.test(line) ? tasks[Number(line)] : undefined
       const start = next && readStart(next.base)
-      // The job writes the line before it makes the start record.
+      // The job writes the line before it creates the start record.
       if (start?.kind === 'absent' || start?.kind === 'torn') break
       if (
         next &&
@@ -45,7 +45,7 @@ export function followJobs(
       ) {
         const before = tasks[ownJob.latest]!
         const record = readEnd(before.base)
-        if (!record && runs) break
+        if (!record && isRunning) break
         if (record) endByRecord(before, record)
         next.jobPosition = position
         next.cpuMsBefore = record?.cpuMs ?? 0
@@ -53,33 +53,33 @@ export function followJobs(
       }
       ownJob.read++
     }
-    // Lines that a shared file system shows later are not needed: the tasks' own records say the
-    // same.
-    ownJob.isOver = !runs
+    // Lines that appear late on a shared file system are not needed, because the task records
+    // contain the same information.
+    ownJob.isOver = !isRunning
   }
 }
 
-/** The rows by task instead of by job. */
+/** Returns the rows keyed by task position instead of job position. */
 export function rowsOfTasks(
   tasks: readonly BatchTask[],
-  places: ReadonlyMap<number, BatchRow>,
+  rowsByPosition: ReadonlyMap<number, BatchRow>,
 ): Map<number, BatchRow> {
   const rows = new Map<number, BatchRow>()
   for (const { position, jobPosition } of tasks) {
-    const row = places.get(jobPosition)
+    const row = rowsByPosition.get(jobPosition)
     if (row) rows.set(position, row)
   }
   return rows
 }
 
-/** Jobs that still wait although their tasks have run elsewhere or ended. */
+/** Returns the jobs that are still pending although their tasks have run elsewhere or finished. */
 export function idleJobs(
   tasks: readonly BatchTask[],
-  places: ReadonlyMap<number, BatchRow>,
+  rowsByPosition: ReadonlyMap<number, BatchRow>,
 ): number[] {
   return tasks
     .filter(({ position, jobPosition, status }) => {
-      const phase = places.get(position)?.phase
+      const phase = rowsByPosition.get(position)?.phase
       return (
         (phase === 'queued' || phase === 'held') &&
         (jobPosition !== position || status.kind === 'ended')
@@ -89,8 +89,8 @@ export function idleJobs(
 }
 
 /**
- * Tells the jobs of these tasks to begin no further ones, so that a command for the job concerns
- * the task alone. Returns the tasks that still run.
+ * Instructs the jobs of these tasks not to start further tasks, so that a command on the job
+ * affects only the current task. Returns the tasks that are still running.
  */
 export async function beginNoFurther(
   shell: BatchShell,
@@ -112,14 +112,14 @@ export async function beginNoFurther(
   }
   const bases = [...new Set(tasks.map(({ jobPosition }) => all[jobPosition]!.base))]
   await leaveNote(shell, bases, { ending: 'last', text: '' }, account, signal)
-  // A job records the end of its task before it looks for the note.
+  // A job writes its task's end record before it checks for the control file.
   return tasks.filter(({ base }) => !readEnd(base))
 }
 
 /**
- * Makes the start records of tasks in the node's name, so that no job starts them. A held task can
- * still be started by its own job, after the scheduler has released it. Returns the tasks that
- * nobody had started.
+ * Creates the start records of tasks on behalf of the daemon, so that no job starts them. A held
+ * task can still be started by its own job after the scheduler releases it. Returns the tasks that
+ * no job had started.
  */
 export async function lockTasks(
   shell: BatchShell,
@@ -136,7 +136,7 @@ export async function lockTasks(
 ): Promise<BatchTask[]> {
   if (tasks.length === 0) return []
   if (account) {
-    // Run as the account: a link in its directories may lead anywhere.
+    // Run as the account, because a symbolic link in its directories could point anywhere.
     const lines = `set -C; state=$1; shift
 for base; do mkdir -p "\${base%/*}"; { echo "$state" >"$base.start"; } 2>/dev/null; done; :`
     const argv = ['/bin/sh', '-c', lines, 'sh', state, ...tasks.map(({ base }) => base)]
@@ -150,7 +150,10 @@ for base; do mkdir -p "\${base%/*}"; { echo "$state" >"$base.start"; } 2>/dev/nu
   })
 }
 
-/** A task that has closed its directory to us has started. */
+/**
+ * Creates a file unless it exists. Access errors are ignored: a task that has revoked access to its
+ * directory has already started.
+ */
 function writeOnce(path: string, text: string): void {
   try {
     mkdirSync(dirname(path), { recursive: true })

@@ -1,9 +1,9 @@
-// Writes the job script for every command-line scheduler. Pure.
+// Generates the job script for all command-line schedulers. Pure.
 //
-// The script claims its task with a record made by O_EXCL, so that the task runs at most once. It
-// ends the task at its walltime, to the second; the scheduler's own limit comes a little later. It
-// records how the task ended. While its time allows, it then begins another task of the tranche
-// that no job has started.
+// The script claims its task by creating a record with O_EXCL, so that the task runs at most once.
+// It enforces the walltime to the second; the scheduler's own limit expires slightly later. It
+// records how the task finished. If time remains, it then starts another task of the tranche that
+// no job has claimed.
 
 import type { Submission } from '../driver.ts'
 import { quote } from '../processes/quote.ts'
@@ -11,24 +11,24 @@ import { taskEnvironment } from '../tranche-store.ts'
 import { viewArguments } from './view.ts'
 import { dozing, openDoor } from './visit.ts'
 
-// Records of a task, <directory>/.gridnode/<tag> and:
-//   .start   `start JOB POSITION`, the position of the job that runs it
-//   .end     as the supervisor's, perhaps with `peak BYTES FILES` before its `done`
-//   .next    of a job: positions that it has tried after its own
-//   .now     of a job: the position that it runs, and the process
-//   .bell    a pipe that wakes the script, from the same machine
-//   .last    from the driver, for a job: begin no further task
-//   .again   from the driver: the task may run once more, a requeue
-//   .twice   the scheduler has started the job again by itself, and given its first run up
-//   .signal  from the driver: names of signals for the task, a line each
+// Task records are named <directory>/.gridnode/<tag>, with these extensions:
+//   .start   `start JOB POSITION`, where POSITION is that of the job that runs the task
+//   .end     the supervisor's format, with an optional `peak BYTES FILES` before `done`
+//   .next    per job: the positions that it tried to claim after its own
+//   .now     per job: the position and process ID of its current task
+//   .bell    a FIFO that wakes the script from the same machine
+//   .last    written by the driver, per job: do not start further tasks
+//   .again   written by the driver on requeue: the task may run one more time
+//   .twice   the scheduler restarted the job on its own and abandoned the first run
+//   .signal  written by the driver: signal names for the task, one per line
 
 /**
- * Slurm 25.05 starts scripts with SIGCHLD blocked. Then dash waits for ever for processes in the
- * background. It unblocks the signal only after it has run a program in the foreground.
+ * Slurm 25.05 starts scripts with SIGCHLD blocked, which causes dash to wait indefinitely for
+ * background processes. dash unblocks the signal only after it has run a foreground program.
  */
-const unblocking = '/bin/sh -c :'
+const unblockSigchld = '/bin/sh -c :'
 
-/** Waits for `$child`, whatever signals interrupt the wait. `$code` is the exit code. */
+/** Waits for `$child`, retrying if a signal interrupts the wait. Sets `$code` to the exit code. */
 const awaitChild = `wait "$child"
 code=$?
 while [ -n "$interrupted" ]; do
@@ -38,61 +38,64 @@ while [ -n "$interrupted" ]; do
   [ "$again" -eq 127 ] || code=$again
 done`
 
-/** The exit code of a job whose task was started by another job. */
+/** Exit code of a job whose task was started by another job. */
 export const claimedElsewhereCode = 121
 
-/** The exit code of a job that cannot enter its task's directory. It leaves no start record. */
+/** Exit code of a job that cannot change to its task's directory. It writes no start record. */
 export const noDirectoryCode = 126
 
 export interface ScriptDialect {
   /**
-   * POSIX shell lines that set `position` (the task's place in the submission, from 0) and `job`
-   * (the job's id as `readSubmitted` gives it) from the scheduler's variables.
+   * POSIX shell lines that set `position` (the task's zero-based position in the submission) and
+   * `job` (the job ID as `readSubmitted` returns it) from the scheduler's variables.
    */
   readonly identity: readonly string[]
   /**
-   * How the script learns of `<tag>.signal`. `sent`: the scheduler sends USR1 to the script, and to
-   * nothing else of the job. `looked`: the script looks for the file every other second. Either way
-   * it passes the signals on to the task's processes.
+   * How the script detects `<tag>.signal`. `sent`: the scheduler sends USR1 to the script only.
+   * `looked`: the script polls for the file. In both cases the script forwards the signals to the
+   * task's processes.
    */
   readonly signals: 'sent' | 'looked'
   /**
-   * What the scheduler ends and suspends: `all` processes of the job, or only the process `group`
-   * of the script. In the second case the task stays in that group.
+   * Which processes the scheduler terminates and suspends: `all` processes of the job, or only the
+   * script's process `group`. In the latter case the task stays in that group.
    */
   readonly reaches: 'all' | 'group'
   /**
-   * The exit code with which a script asks the scheduler to requeue the job. With one, the script
-   * looks for `<tag>.again`, ends its task and requeues itself.
+   * Exit code with which a script requests that the scheduler requeue the job. If set, the script
+   * checks for `<tag>.again`, terminates its task and requeues itself.
    */
   readonly requeueCode?: number
   /**
-   * The name of a job's own memory control group, as the shell reads it, where sites may have one.
-   * Its peak goes into the record of the job's first task.
+   * Shell expression for the name of the job's memory cgroup, which sites may configure. The
+   * cgroup's peak usage is written to the record of the job's first task.
    */
   readonly memoryGroup?: string
   /**
-   * The scheduler suspends jobs for the site's own, and gives them the lost time back. So the
-   * script counts the time for which the task ran.
+   * The scheduler suspends jobs in favor of local jobs and extends their time limit accordingly.
+   * The script therefore counts only the time during which the task ran.
    */
   readonly standsBack?: true
   /**
-   * The scheduler may kill the processes of a job one by one, this script last. It then shows that
-   * it did only if the script has not ended by itself.
+   * The scheduler may kill a job's processes one at a time, the script last. It reports the kill
+   * only if the script has not exited first.
    */
   readonly killsScriptLast?: true
-  /** Exit codes with a meaning for the scheduler. A task that ends with one is shown to it as 1. */
+  /**
+   * Exit codes that the scheduler interprets. If a task exits with such a code, the script exits
+   * with 1.
+   */
   readonly reservedCodes?: readonly number[]
 }
 
 export interface ScriptOptions {
   readonly graceSeconds: number
   /**
-   * A file that the script touches when a task starts or ends, so that the driver polls sooner. It
-   * may be out of the script's reach.
+   * File that the script touches when a task starts or finishes, so that the driver polls sooner.
+   * It may be inaccessible to the script.
    */
   readonly hintPath: string
-  /** For so long after its start, a job begins further tasks; 0: it runs only its own. */
+  /** Time after its start during which a job starts additional tasks. 0: only its own task. */
   readonly worklifeSeconds?: number
 }
 
@@ -107,9 +110,9 @@ export function batchScript(
   const timed = dialect.standsBack ? '0' : '$walltime'
   return `#!/bin/sh
 # gridnode tranche ${tag}
-${unblocking}
+${unblockSigchld}
 ${dialect.identity.join('\n')}
-${placing(submission)}
+${taskLookup(submission)}
 hint() { { echo >${quote(hintPath)}; } 2>/dev/null || :; }
 make_own() { [ -d "$own" ] || mkdir "$own" || [ -d "$own" ]; }
 claim() {
@@ -124,17 +127,17 @@ place "$position" || exit ${claimedElsewhereCode}
 cd "$directory" && make_own || exit ${noDirectoryCode}
 job_base=$base
 how= child= interrupted= watcher=
-${signalling}
+${signalHandlers}
 read -r began idle </proc/uptime
 released() {
-  # The scheduler starts no job that is held.
+  # The scheduler does not start held jobs, so a running job has been released.
   read -r word <"$base.start" && [ "$word" = held ] && mv "$base.start" "$base.held"
 } 2>/dev/null
 claim || { released && claim; } || {
-  # Requeued: what this job ran last may run once more.
-  ${worklifeSeconds === 0 ? '' : latest}
+  # After a requeue, the last task of this job may run again.
+  ${worklifeSeconds === 0 ? '' : selectLatestTask}
   mv "$base.again" "$base.used" 2>/dev/null || {
-    # Started a second time by the scheduler, which has given the first run up.
+    # The scheduler restarted the job and abandoned the first run.
     read -r word first <"$base.start" && [ "$first" = "$job $position" ] && echo >"$base.twice"
     exit ${claimedElsewhereCode}
   } 2>/dev/null
@@ -149,7 +152,7 @@ task_variables() {
 ${exports(submission)}
   export GRIDNODE_TASK_ID
 }
-${dialect.memoryGroup === undefined ? '' : measuring(dialect.memoryGroup)}
+${dialect.memoryGroup === undefined ? '' : memoryMeasurement(dialect.memoryGroup)}
 ${dialect.standsBack ? suspendableWalltime : ''}
 run() {
   cd "$directory" || return
@@ -159,7 +162,7 @@ run() {
   task_variables
   exec "$@" ${taskArguments(submission).map(quote).join(' ')}
   ) </dev/null >>"$own/stdout" 2>>"$own/stderr" &
-  child=$! asked=
+  child=$! term_sent=
   group=$child
   ${shared ? '' : '[ -n "$limit" ] || '}own_group
   ${dialect.signals === 'looked' ? 'echo "$placed $child" >"$job_base.now"' : ''}
@@ -170,7 +173,7 @@ run() {
       : ''
   }
   [ -z "$how" ] || halt
-  # A signal may have come before there was a child.
+  # A signal may have arrived before the child was started.
   [ ! -f "$base.signal" ] || pass
   ${awaitChild}
   ${dialect.standsBack ? '[ -z "$keeper" ] || kill -s KILL "$keeper" 2>/dev/null' : ''}
@@ -191,41 +194,41 @@ run() {
     [ -z "$peak" ] || echo "peak $peak \${files:-0}"
     echo done
   } >"$base.end"; do
-    # A full disk is waited for; a directory that is gone will be read by nobody.
+    # Retry while the disk is full. If the directory was removed, no record is needed.
     [ -d "$own" ] || finish "$code"
     sleep 5
   done
 }
-${lingering}
+${awaitRemaining}
 finish() {
   [ -z "$watcher" ] || kill "$watcher" 2>/dev/null
   ${dialect.killsScriptLast ? killWait : ''}
-  # It would say that the task ran elsewhere, and need not be paid for.
+  # This code would indicate that the task ran elsewhere and is not to be charged.
   [ "$1" -ne ${claimedElsewhereCode} ] || exit 1
   exit "$1"
 }
-${dialect.signals === 'looked' ? looking : ''}
+${dialect.signals === 'looked' ? pollLoop : ''}
 run
-${worklifeSeconds === 0 ? '' : following(submission.tasks.length, worklifeSeconds, shared)}
+${worklifeSeconds === 0 ? '' : nextTaskLoop(submission.tasks.length, worklifeSeconds, shared)}
 hint
 ${reserved === undefined ? '' : `case $code in ${reserved}) code=1 ;; esac`}
 finish "$code"
 `
 }
 
-/** For a task that somebody has killed: perhaps the script is next. */
+/** Delays the exit after the task was killed externally, because the script may be killed next. */
 const killWait = '[ "$1$ended" != 137 ] || sleep 3'
 
 /**
- * Waits for programs that the script has started. The shell of a user's script often dies of the
- * signal at once, while its program still saves data. It gets until the end of the grace time.
+ * Waits for the task's remaining processes until the grace period expires. The shell of a user's
+ * script often exits on the signal immediately, while its program is still saving data.
  */
-const lingering = `linger() {
+const awaitRemaining = `linger() {
   read -r now idle </proc/uptime
-  # At the walltime timeout(1) has asked its process group, or its command alone.
-  [ -n "$asked" ] || [ "$group" = "$child" ] || deliver TERM
-  asked=\${asked:-$now}
-  while [ "$code" -ne 137 ] && [ $((\${now%.*} - \${asked%.*})) -lt "$grace" ]; do
+  # At the walltime, timeout(1) has signaled its process group or only its command.
+  [ -n "$term_sent" ] || [ "$group" = "$child" ] || deliver TERM
+  term_sent=\${term_sent:-$now}
+  while [ "$code" -ne 137 ] && [ $((\${now%.*} - \${term_sent%.*})) -lt "$grace" ]; do
     delivered=
     deliver 0
     [ -n "$delivered" ] || break
@@ -237,10 +240,10 @@ const lingering = `linger() {
 }`
 
 /**
- * Sends timeout(1) its alarm when the task has run for its walltime. A sleep that took much longer
- * than it should was interrupted by a suspension, which does not count. The first sleeps are short,
- * because the last one goes on after the end of the task. The function is ended by SIGKILL: dash
- * may lose any other signal that comes while it forks.
+ * Sends SIGALRM to timeout(1) when the task has run for its walltime. A sleep that took much longer
+ * than requested spanned a suspension, which is not counted. The first sleeps are short, because
+ * the last sleep outlives the task. The function is stopped with SIGKILL, because dash may lose any
+ * other signal that arrives while it forks.
  */
 const suspendableWalltime = `keep_walltime() {
   left=$((walltime * 100)) nap=1
@@ -259,10 +262,10 @@ const suspendableWalltime = `keep_walltime() {
 }`
 
 /**
- * Shell that sets the number, directory and records of the task at a position. Most tranches are
- * regular and need no table, which would make every start slower.
+ * Generates the shell function that sets the index, directory and record path of the task at a
+ * position. Most tranches are regular and need no lookup table, which would slow down every start.
  */
-function placing({ tag, tasks }: Submission): string {
+function taskLookup({ tag, tasks }: Submission): string {
   const first = tasks[0]!
   const number = String(first.taskIndex)
   const stem = first.directory.slice(0, first.directory.length - number.length)
@@ -291,8 +294,11 @@ ${found}
 }`
 }
 
-/** In shell alone, because another process would cost as much as a short task. */
-function measuring(group: string): string {
+/**
+ * Generates the shell function that reads peak memory usage. It uses only builtins, because an
+ * extra process would cost as much as a short task.
+ */
+function memoryMeasurement(group: string): string {
   return `measure() {
   while IFS=: read -r id controllers path; do
     case $controllers$path/ in
@@ -309,24 +315,24 @@ function measuring(group: string): string {
 } 2>/dev/null`
 }
 
-/** Sets the variables for the task that this job began last. */
-const latest = `[ ! -f "$job_base.next" ] || while read -r next; do
+/** Sets the variables for the task that this job started last. */
+const selectLatestTask = `[ ! -f "$job_base.next" ] || while read -r next; do
     case $next in *[!0-9]* | '') ;; *) place "$next" ;; esac
   done <"$job_base.next"`
 
-/** The tasks are divided into so many lanes. Each lane is searched from its end. */
+/** Number of lanes that the tasks are divided into. Each lane is searched backward. */
 const lanes = 32
 
 /**
- * Begins further tasks that no job has started, for as long as the scheduler's limit leaves each
- * its whole walltime. The scheduler starts an array from its beginning, so they are taken from its
- * end. Each job goes through the lanes in an order of its own, so that few jobs try the same task.
+ * Generates the loop that starts unclaimed tasks as long as the scheduler's time limit leaves each
+ * its full walltime. The scheduler starts an array from the front, so the loop takes tasks from the
+ * back. Each job visits the lanes in a different order, so that few jobs contend for the same task.
  */
-function following(tasks: number, worklifeSeconds: number, shared: boolean): string {
+function nextTaskLoop(tasks: number, worklifeSeconds: number, shared: boolean): string {
   return `last=${tasks - 1} lanes=0 at=-1
 follow() {
   [ -z "$how" ] && [ ! -e "$job_base.last" ] || return
-  # The job may be about to end, too. Other tasks have jobs of their own.
+  # The job may be about to be terminated too. The other tasks have their own jobs.
   case $code in 137 | 143) return 1 ;; esac
   read -r now idle </proc/uptime
   [ $((\${now%.*} - \${began%.*})) -lt ${worklifeSeconds} ] || return
@@ -334,7 +340,7 @@ follow() {
     while [ "$at" -ge 0 ]; do
       next=$at at=$((at - ${lanes}))
       place "$next" && [ -d "$directory" ] && [ ! -e "$base.start" ] || continue
-      # Said before it is done, so that the driver finds whatever was claimed.
+      # Record the position first, so that the driver finds every claimed task.
       echo "$next" >>"$job_base.next"
       claim && return
     done
@@ -344,7 +350,7 @@ follow() {
   done
 }
 while hint && follow; do
-  # What the task before has left running would take from this one.
+  # Processes left by the previous task would use the resources of this task.
   ${shared ? '' : 'if [ -n "$limit" ]; then kill -s KILL -- "-$child"; else'} deliver KILL${
     shared ? '' : '; fi'
   }
@@ -354,12 +360,12 @@ done 2>/dev/null`
 }
 
 /**
- * Schedulers end a job with TERM and INT. Other signals must not end the script, because it would
- * leave no record. Of the task's process group, only timeout(1) is kept from them: most signals
- * would end it and leave the command running.
+ * Signal handlers. Schedulers terminate a job with TERM and INT. Other signals must not terminate
+ * the script, because it would write no end record. They are forwarded to the task's process group
+ * except timeout(1), which would exit on most signals and leave the command running.
  */
-const signalling = `until_waiting() {
-  # A signal between the start of its command and its wait would end timeout(1) alone.
+const signalHandlers = `until_waiting() {
+  # A signal between fork and wait would terminate timeout(1) but not its command.
   while read -r state <"/proc/$1/stat"; do
     case \${state##*) } in [RD]*) sleep 0.1 || sleep 1 ;; *) break ;; esac
   done
@@ -383,9 +389,9 @@ deliver() {
 } 2>/dev/null
 halt() {
   how=\${how:-cancelled} interrupted=1
-  [ -n "$child" ] && [ -z "$asked" ] || return
-  read -r asked idle </proc/uptime
-  # timeout(1) passes it on to its process group, or to its command alone.
+  [ -n "$child" ] && [ -z "$term_sent" ] || return
+  read -r term_sent idle </proc/uptime
+  # timeout(1) forwards the signal to its process group or only to its command.
   [ -z "$limit" ] || { until_waiting "$child"; kill -s TERM "$child"; }
   spared=\${limit:+$child}
   [ -n "$limit" ] && [ "$group" = "$child" ] || deliver TERM
@@ -396,7 +402,7 @@ pass() {
   [ -n "$child" ] || return
   [ ! -f "$base.again" ] || { how=again; halt; return; }
   mv "$base.signal" "$base.taken" || return
-  # The command may not have come to life yet. Or it has left its process group for good.
+  # The command may not have started yet, or may have left its process group.
   delivered= tries=50
   while [ "$tries" -gt 0 ] && read -r stat <"/proc/$child/stat"; do
     case \${stat##*) } in Z*) break ;; esac
@@ -410,13 +416,13 @@ trap halt TERM INT
 trap pass USR1
 trap 'interrupted=1' HUP QUIT USR2 ALRM XCPU`
 
-const looking = `${dozing}
+/** Background loop that polls for control files and for `exec` requests. */ const pollLoop = `${dozing}
 (
   trap - TERM INT USR1 HUP QUIT USR2 ALRM XCPU
   visited= pause=1 rung=$placed
   mkfifo "$job_base.bell"
   while doze "$job_base.bell" && kill -0 $$; do
-    # Whom this job runs now.
+    # Read the current task of this job.
     read -r running child <"$job_base.now" && place "$running" || continue
     [ "$running" = "$rung" ] || { rung=$running; ln "$job_base.bell" "$base.bell"; }
     [ ! -f "$base.signal" ] && [ ! -f "$base.again" ] || kill -s USR1 $$
@@ -432,40 +438,40 @@ function exports(submission: Submission): string {
     .join('\n')
 }
 
-/** The command that runs in the task's directory, under the walltime. */
+/** Returns the command that runs in the task's directory, subject to the walltime. */
 function taskArguments(submission: Submission): readonly string[] {
   return [...viewArguments(submission.seenAt), ...submission.command]
 }
 
-/** The job's name, by which a submission is looked up: `gn-<tag>`. */
+/** Returns the job name by which a submission is looked up: `gn-<tag>`. */
 export function jobNameOf(tag: string): string {
   return `gn-${tag}`
 }
 
-/** The tag in a job's name; undefined for a job that is not ours. */
+/** Extracts the tag from a job name. Returns undefined for jobs that gridnode did not submit. */
 export function tagOfName(name: string): string | undefined {
   return /^gn-([0-9a-f]{16})$/.exec(name.trim())?.[1]
 }
 
-/** The comment that the scheduler shows with a job: its owner, and the owner's name for it. */
+/** Builds the job comment that the scheduler displays, with the owner and the owner's job name. */
 export function commentOf({ tag, jobName, owner }: Submission): string {
-  const whose = owner ? `${ownerText(owner)} ` : ''
-  return `gridnode ${tag} ${whose}${plainName(jobName)}`
+  const ownerPrefix = owner ? `${ownerText(owner)} ` : ''
+  return `gridnode ${tag} ${ownerPrefix}${plainName(jobName)}`
 }
 
-/** `ada@b.example`, in characters that every scheduler accepts. */
+/** Formats the owner as in `ada@b.example`, using only characters that all schedulers accept. */
 export function ownerText({ user, home }: NonNullable<Submission['owner']>): string {
   return `${plainName(user)}@${plainName(home)}`
 }
 
-/** The user's name for the job, in characters that every scheduler accepts. */
+/** Sanitizes the user's job name to characters that all schedulers accept. */
 export function plainName(jobName: string): string {
   return jobName.replaceAll(/[^\w. :/-]/g, '_').slice(0, 100)
 }
 
-function commonPrefix(texts: readonly string[]): string {
-  let prefix = texts[0] ?? ''
-  for (const text of texts) {
+function commonPrefix(strings: readonly string[]): string {
+  let prefix = strings[0] ?? ''
+  for (const text of strings) {
     while (!text.startsWith(prefix)) prefix = prefix.slice(0, -1)
   }
   return prefix

@@ -1,12 +1,13 @@
-// Finds the queues that a submission may go to, and what could never run on the scheduler's nodes.
-// Some schedulers accept such a job and let it wait for ever. Pure.
+// Selects the queues that are eligible for a submission, and detects submissions that no node can
+// run. Some schedulers accept such a job and leave it pending indefinitely. Pure.
 
 import { matchingGpuModel } from '../../../protocol/rules/jobs/gpu-model.ts'
 import type { Capacity, QueueCapacity, Submission, SubmitRefusal } from '../driver.ts'
 
 /**
- * @param byDefault the queues of a submission that names none, separated by commas; all queues when
- * left out
+ * Returns the queues that a submission targets.
+ *
+ * @param byDefault comma-separated default queues; all queues if omitted
  */
 export function queuesOf(
   { queue }: Pick<Submission, 'queue'>,
@@ -18,19 +19,19 @@ export function queuesOf(
 }
 
 /**
- * The scheduler's default queues, where tasks go that name none. Undefined if the further arguments
- * of each submission name a queue.
+ * Returns the default queues, or undefined if the configured extra submit arguments select a queue.
  */
 export function defaultQueue(
   name: string | undefined,
-  furtherArguments: readonly string[] = [],
+  extraArguments: readonly string[] = [],
 ): string | undefined {
-  return furtherArguments.some((word) => word.startsWith('-q')) ? undefined : name
+  return extraArguments.some((arg) => arg.startsWith('-q')) ? undefined : name
 }
 
 /**
- * Of several named queues, those whose limits allow the submission: some schedulers refuse a job
- * that is beyond the limits of any of them. Undefined when no more than one is named.
+ * Returns those of several requested queues whose limits allow the submission, because some
+ * schedulers reject a job that exceeds the limits of any of them. Returns undefined if at most one
+ * queue is requested or none is eligible.
  */
 export function fittingQueues(
   submission: Submission,
@@ -51,8 +52,8 @@ export function fittingQueues(
 }
 
 /**
- * The scheduler's name for a model of graphics processors. Undefined where it has no such name.
- * Then the scheduler is not asked for a model, and the site's config says that it has that one.
+ * Returns the scheduler's name for a GPU model, or undefined if it has none. In that case no model
+ * is requested from the scheduler, and the site configuration declares the model.
  */
 export function modelHere(
   model: string | undefined,
@@ -62,9 +63,9 @@ export function modelHere(
 }
 
 /**
- * Compares one task with the asked queue and the largest node of the asked queues. `queue` is for a
- * submission that names none; undefined: all queues. Zero has no meaning, since all nodes may be
- * down at the moment.
+ * Checks that the requested queue exists and that a task does not exceed its largest node. `queue`
+ * is the default queue; undefined means all queues. Limits of zero are ignored, because all nodes
+ * may be temporarily down.
  */
 export function beyondNodes(
   submission: Submission,
@@ -72,28 +73,28 @@ export function beyondNodes(
   queue: string | undefined,
 ): SubmitRefusal | undefined {
   const { queues } = capacity
-  const asked = queuesOf(submission, capacity, queue)
-  if (asked.length === 0 && queues.length > 0) {
+  const requested = queuesOf(submission, capacity, queue)
+  if (requested.length === 0 && queues.length > 0) {
     const known = queues
       .slice(0, 20)
       .map((one) => one.name)
       .join(', ')
-    const words = `expected one of the queues ${known}, got ${submission.queue ?? queue}`
+    const words = `unknown queue ${submission.queue ?? queue}: expected one of ${known}`
     return { reason: 'queueUnknown', words }
   }
   const { coresPerTask, memoryBytesPerTask, chunks } = submission.resources
-  const coresMost = Math.max(0, ...asked.map((one) => one.coresPerNodeMax))
-  const memoryMost = Math.max(0, ...asked.map((one) => one.memoryBytesPerNodeMax))
+  const coresLimit = Math.max(0, ...requested.map((one) => one.coresPerNodeMax))
+  const memoryLimit = Math.max(0, ...requested.map((one) => one.memoryBytesPerNodeMax))
   const cores = chunks ? Math.max(...chunks.map((chunk) => chunk.coresPerNode)) : coresPerTask
   const memory = chunks
     ? Math.max(...chunks.map((chunk) => chunk.memoryBytesPerNode))
     : memoryBytesPerTask
-  if (coresMost > 0 && cores > coresMost) {
-    const words = `expected at most ${coresMost} cores on a node, got ${cores}; ask for less`
+  if (coresLimit > 0 && cores > coresLimit) {
+    const words = `${cores} cores per node exceed the limit of ${coresLimit}; request fewer`
     return { reason: 'tooLarge', words }
   }
-  if (memoryMost > 0 && memory > memoryMost) {
-    const words = `expected at most ${memoryMost} bytes of memory on a node, got ${memory}`
+  if (memoryLimit > 0 && memory > memoryLimit) {
+    const words = `${memory} bytes of memory per node exceed the limit of ${memoryLimit}`
     return { reason: 'tooLarge', words }
   }
   return undefined

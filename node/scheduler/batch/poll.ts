@@ -1,5 +1,5 @@
-// Polls a command-line scheduler for the state of all tasks: by one query, then by the records of
-// the job scripts, and now and then by the accounting.
+// Polls a command-line scheduler for the state of all tasks, using a single query, the records of
+// the job scripts and, occasionally, the accounting service.
 
 import { clock } from '../../system/clock.ts'
 import { SchedulerFailure, type Observation } from '../driver.ts'
@@ -20,10 +20,10 @@ import {
 
 export const accountingPauseMsMin = 2_000
 const accountingPauseMsMax = 60_000
-/** How long a poll waits for the accounting. A later answer is used by a later poll. */
+/** Time that a poll waits for the accounting query. A late response is used by a later poll. */
 const accountingWaitMs = 1_000
-/** After this time the accounting counts as silent. */
-const accountingAnswerMsMax = 60_000
+/** Timeout of an accounting query. */
+const accountingTimeoutMs = 60_000
 
 export async function poll(
   scheduler: Scheduler,
@@ -37,12 +37,17 @@ export async function poll(
     const stuck = new Map<Tranche, ReadonlyMap<number, BatchRow>>()
     for (const [tag, tranche] of session.tranches) {
       if (tranche.jobId === undefined || !isUnfinished(tranche)) continue
-      const places = placeRows(byTag.get(tag) ?? [], tranche.jobId, tranche.tasks.length)
-      await updateTranche(scheduler, { tranche, jobId: tranche.jobId, places }, signal)
-      if ([...places.values()].some(({ phase }) => phase === 'stuck')) stuck.set(tranche, places)
+      const rowsByPosition = placeRows(byTag.get(tag) ?? [], tranche.jobId, tranche.tasks.length)
+      await updateTranche(
+        scheduler,
+        { tranche, jobId: tranche.jobId, places: rowsByPosition },
+        signal,
+      )
+      if ([...rowsByPosition.values()].some(({ phase }) => phase === 'stuck'))
+        stuck.set(tranche, rowsByPosition)
     }
     for (const command of dialect.mend?.(rows) ?? []) await shell.run(command, signal)
-    if (stuck.size > 0) await giveUpStuck(scheduler, session, stuck, signal)
+    if (stuck.size > 0) await cancelStuck(scheduler, session, stuck, signal)
     await updateMissing(scheduler, session, signal)
   }
   const observations: Observation[] = []
@@ -58,7 +63,7 @@ async function updateTranche(
   {
     tranche,
     jobId,
-    places,
+    places: rowsByPosition,
   }: {
     readonly tranche: Tranche
     readonly jobId: string
@@ -71,23 +76,20 @@ async function updateTranche(
     tasks,
     worklifeSeconds,
   } = tranche
-  if (worklifeSeconds > 0) followJobs(tasks, places)
+  if (worklifeSeconds > 0) followJobs(tasks, rowsByPosition)
   const open = tasks.filter(({ status }) => status.kind !== 'ended')
   const { walltimeSeconds } = resources
-  for (const task of open) updateStatus(task, places.get(task.jobPosition), walltimeSeconds)
+  for (const task of open) updateStatus(task, rowsByPosition.get(task.jobPosition), walltimeSeconds)
   if (worklifeSeconds === 0) return
-  await keepUnstarted(scheduler, tranche, open, signal)
-  await keepHeld(scheduler, tranche, open, signal)
-  const idle = idleJobs(tasks, places)
+  await lockUnstarted(scheduler, tranche, open, signal)
+  await lockHeld(scheduler, tranche, open, signal)
+  const idle = idleJobs(tasks, rowsByPosition)
   tranche.hasIdleJobs = idle.length > 0
   if (idle.length > 0) await endJobs(scheduler, { tranche, jobId, positions: idle }, signal)
 }
 
-/**
- * Makes sure that tasks which have ended without a start are not started by another job of the
- * tranche.
- */
-async function keepUnstarted(
+/** Prevents other jobs of the tranche from starting tasks that finished without ever running. */
+async function lockUnstarted(
   { shell }: Scheduler,
   tranche: Tranche,
   checked: readonly BatchTask[],
@@ -107,8 +109,8 @@ async function keepUnstarted(
   }
 }
 
-/** Keeps other jobs from starting a task that an operator has held at the scheduler itself. */
-async function keepHeld(
+/** Prevents other jobs from starting a task that an operator has held directly in the scheduler. */
+async function lockHeld(
   { shell }: Scheduler,
   { submission: { account } }: Tranche,
   checked: readonly BatchTask[],
@@ -121,8 +123,8 @@ async function keepHeld(
   for (const task of tasks) task.isHeld = true
 }
 
-/** Cancels jobs that would wait for ever. Their tasks then count as lost. */
-async function giveUpStuck(
+/** Cancels jobs that would remain pending indefinitely. Their tasks are then reported as lost. */
+async function cancelStuck(
   scheduler: Scheduler,
   session: Session,
   stuck: ReadonlyMap<Tranche, ReadonlyMap<number, BatchRow>>,
@@ -131,18 +133,18 @@ async function giveUpStuck(
   const { dialect, shell } = scheduler
   const jobIds = [...stuck.keys()].map(({ jobId }) => jobId ?? '')
   const reasons = await dialect.reasons?.(shell, jobIds, signal)
-  for (const [tranche, places] of stuck) {
+  for (const [tranche, rowsByPosition] of stuck) {
     const { jobId, tasks } = tranche
     if (jobId === undefined) continue
-    const given = reasons?.get(jobId) ?? `${dialect.title} cannot start it`
+    const reason = reasons?.get(jobId) ?? `${dialect.title} cannot start the task`
     const positions: number[] = []
     for (const task of tasks) {
-      const row = places.get(task.position)
+      const row = rowsByPosition.get(task.position)
       if (row?.phase !== 'stuck') continue
       positions.push(task.position)
       if (task.jobPosition !== task.position) continue
       task.cancelled = true
-      task.stuck ??= row.reason || given
+      task.stuck ??= row.reason || reason
     }
     remember(session, tranche, jobId)
     await endJobs(scheduler, { tranche, jobId, positions }, signal)
@@ -150,8 +152,8 @@ async function giveUpStuck(
 }
 
 /**
- * Asks the accounting for tasks that ended between two polls, so that the query no longer shows
- * them.
+ * Queries accounting for tasks that finished between two polls and are no longer returned by the
+ * regular query.
  */
 async function updateMissing(
   scheduler: Scheduler,
@@ -165,39 +167,39 @@ async function updateMissing(
   let waitMs = 0
   if (!session.accounting) {
     if (clock.now() < session.accountingNotBeforeEpochMs) return
-    session.accounting = askAccounting(scheduler, session, missing)
+    session.accounting = queryAccounting(scheduler, session, missing)
     waitMs = accountingWaitMs
   }
-  const said = await within(waitMs, session.accounting)
-  if (!said) return
+  const response = await within(waitMs, session.accounting)
+  if (!response) return
   session.accounting = undefined
-  if (!said.rows && !(said.cause instanceof SchedulerFailure)) throw said.cause
-  const byTag = Map.groupBy(said.rows ?? [], (row) => row.tag)
+  if (!response.rows && !(response.cause instanceof SchedulerFailure)) throw response.cause
+  const byTag = Map.groupBy(response.rows ?? [], (row) => row.tag)
   let found = 0
   for (const tranche of missing) {
     const { submission, tasks, jobId = '' } = tranche
-    const places = placeRows(byTag.get(submission.tag) ?? [], jobId, tasks.length)
+    const rowsByPosition = placeRows(byTag.get(submission.tag) ?? [], jobId, tasks.length)
     const checked = tasks.filter(isMissing)
     for (const task of checked) {
-      const row = places.get(task.jobPosition)
+      const row = rowsByPosition.get(task.jobPosition)
       if (row) updateFromAccounting(task, row)
       if (!isMissing(task)) found++
-      else if (said.rows) task.unknownEpochMs = said.askedEpochMs
+      else if (response.rows) task.unknownEpochMs = response.askedEpochMs
       else task.unheardEpochMs = clock.now()
     }
-    await keepUnstarted(scheduler, tranche, checked, signal)
+    await lockUnstarted(scheduler, tranche, checked, signal)
   }
   const longer = Math.min(2 * session.accountingPauseMs, accountingPauseMsMax)
   session.accountingPauseMs = found > 0 ? accountingPauseMsMin : longer
   session.accountingNotBeforeEpochMs = clock.now() + session.accountingPauseMs
 }
 
-async function askAccounting(
+async function queryAccounting(
   { dialect, shell, user }: Scheduler,
   { stopping }: Session,
   missing: readonly Tranche[],
 ): Promise<AccountingResponse> {
-  const asked = missing.map(({ submission: { tag, account }, tasks, jobId = '' }) => ({
+  const jobs = missing.map(({ submission: { tag, account }, tasks, jobId = '' }) => ({
     tag,
     jobId,
     tasks: tasks.length,
@@ -205,17 +207,17 @@ async function askAccounting(
     positions: tasks.filter(isMissing).map((task) => task.jobPosition),
   }))
   const askedEpochMs = clock.now()
-  const signal = AbortSignal.any([stopping.signal, clock.deadline(accountingAnswerMsMax)])
+  const signal = AbortSignal.any([stopping.signal, clock.deadline(accountingTimeoutMs)])
   try {
-    return { askedEpochMs, rows: (await dialect.gone?.(shell, asked, signal)) ?? [] }
+    return { askedEpochMs, rows: (await dialect.gone?.(shell, jobs, signal)) ?? [] }
   } catch (cause) {
-    // The program is not installed, so there is no accounting.
+    // The accounting command is not installed, so there is no accounting.
     const isNone = cause instanceof SchedulerFailure && cause.code === 'missing'
     return isNone ? { askedEpochMs, rows: [] } : { rows: undefined, cause }
   }
 }
 
-/** Undefined when there is no answer within that time. */
+/** Returns undefined if no response arrives within `waitMs`. */
 async function within(
   waitMs: number,
   accounting: Promise<AccountingResponse>,

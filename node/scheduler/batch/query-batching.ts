@@ -1,7 +1,8 @@
-// Saves calls to a batch scheduler. Starts and ends of tasks are found in their records, so the
-// regular query can be rare. The capacity of several queues is read with shared commands.
+// Reduces the number of calls to a batch scheduler. Task starts and exits are detected from their
+// records, so the periodic query can be infrequent. Capacity queries for several queues share
+// commands.
 //
-// Invariant: a record only causes a hint. The query still decides the state of a task.
+// Invariant: a record only triggers a hint. The query still determines the state of a task.
 
 import { closeSync, constants, openSync } from 'node:fs'
 import { dirname } from 'node:path'
@@ -12,14 +13,17 @@ import type { BatchTask } from './task-state.ts'
 import type { Session } from './tranches.ts'
 
 const checkMs = 500
-/** Further tasks are checked in turn. */
+/** Additional tasks are checked in later rounds. */
 const tasksPerCheck = 128
-/** The scheduler shows an end a little after the record. A task can also forge its record. */
+/**
+ * The scheduler reports an exit slightly after the record appears, so hints are repeated. They are
+ * limited because a task can forge its record.
+ */
 const hintsPerState = 4
 
 /**
- * Calls `hint` when the records of a task are ahead of its status, until the session stops. File
- * watches do not report what a compute node writes to a shared file system.
+ * Calls `hint` whenever a task's records are ahead of its status, until the session stops. Polls,
+ * because file watches do not report a compute node's writes to a shared file system.
  */
 export function watchRecords(
   { tranches, stopping }: Pick<Session, 'tranches' | 'stopping'>,
@@ -40,7 +44,7 @@ export function watchRecords(
       one.jobId === undefined ? [] : one.tasks,
     )
     turn++
-    // Separately, so that a long queue does not delay the ends of running tasks.
+    // Check each state separately, so that a long queue does not delay detecting finished tasks.
     const checked = ['running', 'queued'].flatMap((kind) => {
       const some = tasks.filter(({ status }) => status.kind === kind)
       const first = (turn % Math.max(1, Math.ceil(some.length / tasksPerCheck))) * tasksPerCheck
@@ -53,25 +57,25 @@ export function watchRecords(
 
 function isAhead({ base, status }: BatchTask): boolean {
   try {
-    // NFS caches that a name is missing until its directory is opened again.
+    // NFS caches negative lookups until the directory is opened again.
     const { O_RDONLY, O_DIRECTORY, O_NOFOLLOW } = constants
     closeSync(openSync(dirname(base), O_RDONLY | O_DIRECTORY | O_NOFOLLOW))
     return status.kind === 'queued' ? readStart(base).kind === 'claimed' : !!readEnd(base)
   } catch {
-    // The regular query reports a record that cannot be read.
+    // The periodic query reports unreadable records.
     return false
   }
 }
 
-/** A shell for one round of queries, in which equal commands run once. */
+/** Returns a shell for one round of queries that runs identical commands only once. */
 export function sharingAnswers(shell: BatchShell): BatchShell {
-  const once = <Ask, Answer>(run: (ask: Ask, signal: AbortSignal) => Promise<Answer>) => {
-    const answers = new Map<string, Promise<Answer>>()
-    return (ask: Ask, signal: AbortSignal): Promise<Answer> => {
-      const name = JSON.stringify(ask)
-      const answer = answers.get(name) ?? run(ask, signal)
-      answers.set(name, answer)
-      return answer
+  const once = <Input, Result>(run: (input: Input, signal: AbortSignal) => Promise<Result>) => {
+    const results = new Map<string, Promise<Result>>()
+    return (input: Input, signal: AbortSignal): Promise<Result> => {
+      const name = JSON.stringify(input)
+      const result = results.get(name) ?? run(input, signal)
+      results.set(name, result)
+      return result
     }
   }
   return { ...shell, run: once(shell.run.bind(shell)), ask: once(shell.ask.bind(shell)) }

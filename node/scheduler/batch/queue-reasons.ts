@@ -1,5 +1,5 @@
-// Tells the operator why the configured queues offer nothing: a queue does not exist, or takes no
-// jobs now. Pure.
+// Explains to the operator why the configured queues provide no capacity: a queue does not exist or
+// is not accepting jobs. Pure.
 
 interface Queue {
   readonly name: string
@@ -8,21 +8,25 @@ interface Queue {
 
 const shownMax = 20
 
-/** @param wanted names, separated by commas; without any there is nothing to tell */
+/**
+ * Returns a message for each unavailable queue.
+ *
+ * @param configured comma-separated queue names; the result is empty if undefined
+ */
 export function queueReasons(
   title: string,
-  wanted: string | undefined,
+  configured: string | undefined,
   queues: readonly Queue[],
 ): string[] {
-  if (wanted === undefined) return []
+  if (configured === undefined) return []
   const names = queues.map(({ name }) => name)
   const has =
     names.length === 0
-      ? 'it shows no queue'
+      ? 'it reports no queues'
       : `it has ${names.slice(0, shownMax).join(', ')}${names.length > shownMax ? ' and more' : ''}`
-  return wanted.split(',').flatMap((name) => {
+  return configured.split(',').flatMap((name) => {
     const queue = queues.find((one) => one.name === name)
     if (!queue) return [`${title} has no queue ${name}; ${has}`]
-    return queue.usable ? [] : [`${title}'s queue ${name} takes no jobs now`]
+    return queue.usable ? [] : [`${title} queue ${name} is not accepting jobs`]
   })
 }

@@ -1,5 +1,4 @@
-// Runs a scheduler's commands, with the right environment and account, and tells what their
-// failures mean.
+// Runs scheduler commands with the correct environment and account, and classifies their failures.
 
 import { join } from 'node:path'
 import { SchedulerFailure, type SchedulerFailureCode } from '../driver.ts'
@@ -9,19 +8,20 @@ import { accountArguments } from '../processes/switch-account.ts'
 import type { BatchShell } from './dialect.ts'
 
 export interface ShellConfig {
-  /** The directory of the commands; the PATH is searched when left out. */
+  /** Directory that contains the commands. Default: search PATH. */
   readonly binDirectory?: string
-  /** 30,000 when left out. */
+  /** Default: 30,000. */
   readonly commandTimeoutMs?: number
 }
 
 const commandTimeoutMsDefault = 30_000
-/** Enough for a hundred thousand jobs in XML. */
+/** Sufficient for 100,000 jobs in XML. */
 const outputBytesMax = 64 * 1024 * 1024
 
 /**
- * Runs commands with the inherited variables and those of the dialect, and no others. A variable
- * such as SBATCH_ACCOUNT in the node's environment would change every submission.
+ * Creates a shell whose commands receive only the inherited variables and those of the dialect. A
+ * variable such as SBATCH_ACCOUNT in the daemon's environment would otherwise affect every
+ * submission.
  */
 export function batchShell(
   config: ShellConfig,
@@ -40,14 +40,14 @@ export function batchShell(
     async run(command, signal) {
       const [program = '', ...args] = command.argv
       const account = command.asNode ? undefined : command.account
-      const whose = account
+      const accountVariables = account
         ? { HOME: account.home, USER: account.name, LOGNAME: account.name, SHELL: '/bin/sh' }
         : {}
       const argv = [shell.path(program), ...args]
       return await run([...accountArguments(account), ...argv], {
         timeoutMs: config.commandTimeoutMs ?? commandTimeoutMsDefault,
         signal,
-        env: { ...inherited, ...whose, ...(command.environment ?? environment) },
+        env: { ...inherited, ...accountVariables, ...(command.environment ?? environment) },
         input: command.input ?? '',
         cwd: '/',
         outputBytesMax,
@@ -90,23 +90,23 @@ const unreachableText = new RegExp(
   'i',
 )
 
-/** The kind of failure, by what the command printed. */
-export function failureOf(words: string): SchedulerFailureCode {
-  return unreachableText.test(words) ? 'unreachable' : 'malformed'
+/** Classifies a failure by the command's output. */
+export function failureOf(output: string): SchedulerFailureCode {
+  return unreachableText.test(output) ? 'unreachable' : 'malformed'
 }
 
-/** The output of a command; throws a SchedulerFailure with the command's text if it failed. */
+/** Returns a command's standard output, or throws a SchedulerFailure with its error message. */
 export function requireSuccess(program: string, result: RunResult): string {
   if (result.code === 0) return result.stdout
   throw failed(program, result)
 }
 
 export function failed(program: string, { code, stdout, stderr }: RunResult): SchedulerFailure {
-  const said = stderr.trim() || stdout.trim().slice(0, 500) || `exit code ${code}`
-  return new SchedulerFailure(failureOf(said), `${program} failed: ${said}`)
+  const message = stderr.trim() || stdout.trim().slice(0, 500) || `exit code ${code}`
+  return new SchedulerFailure(failureOf(message), `${program} failed: ${message}`)
 }
 
 export function unreadable(program: string, text: string): SchedulerFailure {
-  const words = `cannot read what ${program} says: ${text.slice(0, 200)}`
-  return new SchedulerFailure('malformed', words)
+  const message = `cannot parse the output of ${program}: ${text.slice(0, 200)}`
+  return new SchedulerFailure('malformed', message)
 }

@@ -1,12 +1,12 @@
-// Submits a tranche to the scheduler, and finds out whether it was taken.
+// Submits a tranche to the scheduler and determines whether it was accepted.
 //
-// When the submitting command fails, the job may have been refused, the scheduler may be down, or
-// the job may be there although its id was lost. The error text does not tell which, because sites
-// have texts of their own. So the scheduler is asked for the job by its name:
+// If the submit command fails, the job may have been rejected, the scheduler may be down, or the
+// job may exist although its ID was lost. The error text does not distinguish these cases, because
+// sites customize their messages. The job is therefore looked up by name:
 //
-//   no answer                       it is down: a failure, the submission is looked up later
-//   it knows the job                the job was taken
-//   it knows no such job, twice     the job was refused, for the reason that the command gave
+//   no response        the scheduler is down: throw, and look up the submission later
+//   found              the job was accepted
+//   not found, twice   the job was rejected, for the reason that the command printed
 
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import { SchedulerFailure, type SubmitRefusal } from '../driver.ts'
@@ -18,61 +18,62 @@ import type { Scheduler } from './tranches.ts'
 
 const triesMax = 2
 
-interface Asked {
+interface SubmitRequest {
   readonly command: BatchCommand
   readonly tasks: readonly BatchTask[]
   /**
-   * The id of the job that has the submission's name.
+   * Returns the ID of the job that has the submission's name.
    *
-   * @throws SchedulerFailure when the scheduler does not answer
+   * @throws SchedulerFailure if the scheduler does not respond
    */
   readonly find: () => Promise<string | undefined>
 }
 
-type Taken = Outcome<{ readonly jobId: string }, SubmitRefusal>
+type SubmitOutcome = Outcome<{ readonly jobId: string }, SubmitRefusal>
 
-/** @throws SchedulerFailure when it is not known what became of the submission */
+/** @throws SchedulerFailure if the outcome of the submission is unknown */
 export async function handIn(
   scheduler: Scheduler,
-  { command, tasks, find }: Asked,
+  { command, tasks, find }: SubmitRequest,
   signal: AbortSignal,
-): Promise<Taken> {
+): Promise<SubmitOutcome> {
   for (let tries = 1; ; tries++) {
-    const { taken, words, waits } = await tryOnce(scheduler, command, signal)
-    if (taken) return taken
+    const { outcome, message, waits } = await tryOnce(scheduler, command, signal)
+    if (outcome) return outcome
     const jobId = await find()
     if (jobId !== undefined) return ok({ jobId })
     if (!waits && tries < triesMax) continue
-    // A slow scheduler may still take the job. Then that job must run nothing.
+    // A slow scheduler may still accept the job, which must then run no task.
     const { account } = command
     await lockTasks(scheduler.shell, { tasks, state: 'cancelled', account }, signal)
-    return refuse(waits ?? { reason: 'refused', words })
+    return refuse(waits ?? { reason: 'refused', words: message })
   }
 }
 
-/** Leaves out `taken` when the output is not clear. Then `words` is what the command printed. */
+/** Omits `outcome` if the output is ambiguous. `message` then contains the command's output. */
 async function tryOnce(
   { dialect, shell }: Scheduler,
   command: BatchCommand,
   signal: AbortSignal,
 ): Promise<{
-  readonly taken?: Taken
-  readonly words: string
+  readonly outcome?: SubmitOutcome
+  readonly message: string
   readonly waits?: SubmitRefusal | undefined
 }> {
   let result: RunResult
   try {
     result = await shell.run(command, signal)
   } catch (cause) {
-    const words = cause instanceof SchedulerFailure && cause.code === 'timeout' ? cause.message : ''
-    const waits = dialect.readWaiting?.(words)
-    if (waits) return { words, waits }
+    const message =
+      cause instanceof SchedulerFailure && cause.code === 'timeout' ? cause.message : ''
+    const waits = dialect.readWaiting?.(message)
+    if (waits) return { message, waits }
     throw cause
   }
   try {
-    return { taken: dialect.readSubmitted(result), words: '' }
+    return { outcome: dialect.readSubmitted(result), message: '' }
   } catch (cause) {
-    if (cause instanceof SchedulerFailure) return { words: cause.message }
+    if (cause instanceof SchedulerFailure) return { message: cause.message }
     throw cause
   }
 }

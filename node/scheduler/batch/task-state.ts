@@ -1,11 +1,11 @@
-// Decides the state of a task at a command-line scheduler, from three sources: the scheduler's row,
-// the records that the job script left in the task's directory, and the accounting, for tasks that
-// the scheduler no longer shows.
+// Determines the state of a task on a command-line scheduler from three sources: the scheduler's
+// row, the records that the job script writes to the task directory, and accounting, for tasks that
+// the scheduler no longer reports.
 //
-// Invariant: a task counts as ended only if a source says so. A task that no source mentions keeps
-// its last state. It counts as lost only when the accounting does not know it either, and one of
-// two things is true: it can no longer run by its own walltime, or it never started and the
-// scheduler has not shown it for a while.
+// Invariant: a task is finished only if a source reports that. A task that no source reports keeps
+// its last state. It is considered lost only if accounting has no record of it either, and either
+// its walltime has expired, or it never started and the scheduler has not reported it for some
+// time.
 
 import { join } from 'node:path'
 import { clock } from '../../system/clock.ts'
@@ -16,47 +16,47 @@ import { claimedElsewhereCode, noDirectoryCode } from './job-script.ts'
 
 export interface BatchTask {
   readonly taskIndex: number
-  /** Its place in the submission, from which its array index comes. */
+  /** Position in the submission, which determines the array index. */
   readonly position: number
-  /** The path of its records without their extensions. */
+  /** Path of the task's records, without the extension. */
   readonly base: string
   status: TaskStatus
   /**
-   * We have asked the scheduler to end it. A task that still waited in an array may then vanish
-   * from the output.
+   * The driver has requested cancellation. A pending array task may then disappear from the
+   * scheduler's output.
    */
   cancelled: boolean
-  /** Why the scheduler will never start it. It is cancelled for that reason. */
+  /** Reason why the scheduler will never start the task, which the driver therefore cancels. */
   stuck: string | undefined
-  /** Since when the scheduler answers and does not show the task, or not how it ended. */
+  /** Time since which the scheduler has responded without reporting the task or its outcome. */
   missingSinceEpochMs: number | undefined
-  /** When the accounting last answered without knowing how it ended; 0: never. */
+  /** Last time that accounting responded without the task's outcome; 0 if never. */
   unknownEpochMs: number
-  /** When the accounting last gave no answer; 0: never. */
+  /** Last time that accounting failed to respond; 0 if never. */
   unheardEpochMs: number
-  /** The position whose job runs it, or is to run it; see job-of-task.ts. */
+  /** Position of the job that runs or will run the task; see job-of-task.ts. */
   jobPosition: number
-  /** What that job had used before this task; undefined when this is its first. */
+  /** CPU time that the job had used before this task. Undefined if this is its first task. */
   cpuMsBefore: number | undefined
-  /** Only the job of this position may start it. */
+  /** Only the job at this position may start the task. */
   isHeld: boolean
-  /** What the job of this position has begun. */
+  /** Progress of the job at this position. */
   readonly ownJob: {
-    /** The position of the task that it runs, or ran last. */
+    /** Position of the job's current or last task. */
     latest: number
-    /** How many lines of its `.next` file have been read. */
+    /** Number of lines read from its `.next` file. */
     read: number
     isOver: boolean
   }
 }
 
 /**
- * How long a record may take to become visible on a shared file system, and a failed node to be
- * given up.
+ * Time allowed for a record to become visible on a shared file system, and for the scheduler to
+ * declare a node failed.
  */
-const patienceMs = 120_000
-/** After this time, an accounting that does not answer is no longer waited for. */
-const unheardMsMax = 3_600_000
+const lostGraceMs = 120_000
+/** Maximum time to wait for an unresponsive accounting service. */
+const accountingOutageMsMax = 3_600_000
 
 export function batchTasks(submission: Submission): BatchTask[] {
   return submission.tasks.map(({ taskIndex, directory }, position) => ({
@@ -102,24 +102,24 @@ export function updateStatus(
     return
   }
   const ended = isJobKnown(task) && row && endedByRow(task, row)
-  task.status = byWhom(task, ended || unmentioned(task, walltimeSeconds))
+  task.status = attributeCancellation(task, ended || statusWithoutRow(task, walltimeSeconds))
 }
 
 /**
- * Only our own `cancel` counts as cancelled. Any other end in the scheduler was not asked for by
- * the owner.
+ * Reports `cancelled` only after the driver's own `cancel`. The owner did not request any other
+ * cancellation in the scheduler, so that is reported as `stopped`.
  */
-function byWhom({ cancelled }: BatchTask, status: TaskStatus): TaskStatus {
+function attributeCancellation({ cancelled }: BatchTask, status: TaskStatus): TaskStatus {
   if (status.kind !== 'ended' || status.how !== 'cancelled' || cancelled) return status
-  const said = status.words === undefined ? '' : ` (${status.words})`
-  const words = `somebody at the site ended it in the scheduler${said}`
+  const detail = status.words === undefined ? '' : ` (${status.words})`
+  const words = `cancelled directly in the scheduler by a user at the site${detail}`
   return { ...status, how: 'stopped', words }
 }
 
 /**
- * Whether we know the job that runs the task. The start record names it, even if the driver has not
- * read that job's list yet. If it is another one, the task is corrected, and the row does not
- * count.
+ * Checks that `jobPosition` matches the start record, which identifies the job even before the
+ * driver has read its `.next` file. On a mismatch, corrects the task and returns false, so that the
+ * row is ignored.
  */
 function isJobKnown(task: BatchTask): boolean {
   const start = readStart(task.base)
@@ -128,11 +128,11 @@ function isJobKnown(task: BatchTask): boolean {
   return false
 }
 
-/** Updates a task that the query no longer shows, from the accounting. */
+/** Updates a task that the query no longer returns from its accounting row. */
 export function updateFromAccounting(task: BatchTask, row: BatchRow): void {
   if (task.status.kind === 'ended' || isAlive(row.phase) || !isJobKnown(task)) return
   const ended = endedByRow(task, row)
-  if (ended) task.status = byWhom(task, ended)
+  if (ended) task.status = attributeCancellation(task, ended)
 }
 
 function waiting({ phase, startEpochMs, reason }: BatchRow): TaskStatus {
@@ -145,7 +145,7 @@ function waiting({ phase, startEpochMs, reason }: BatchRow): TaskStatus {
 }
 
 function running(task: BatchTask, startEpochMs: number, suspended: boolean): TaskStatus {
-  // Kept from the first poll: the start must not move while a task runs.
+  // Reuse the value from the first poll, because the start time of a running task must not change.
   const startedEpochMs =
     task.status.kind === 'running'
       ? task.status.startedEpochMs
@@ -153,44 +153,42 @@ function running(task: BatchTask, startEpochMs: number, suspended: boolean): Tas
   return { kind: 'running', startedEpochMs, ...(suspended ? { suspended } : {}) }
 }
 
-/**
- * When the task started. The job may have run other tasks before, so the start of the job counts
- * only for its first.
- */
+/** Returns the task's start time. The job's start time applies only to its first task. */
 function startIn(task: BatchTask, rowStartEpochMs: number): number | undefined {
   const own = task.cpuMsBefore === undefined ? rowStartEpochMs : 0
   return own || startOf(task)
 }
 
-/** When a job script started the task; undefined when none did. */
+/** Returns the time at which a job script started the task, or undefined if none did. */
 function startOf(task: BatchTask): number | undefined {
   const start = readStart(task.base)
   return start.kind === 'claimed' || start.kind === 'torn' ? start.epochMs : undefined
 }
 
 /**
- * Its job has begun another task. So this one has ended as the record says, whatever the rows show.
+ * Marks a task as finished according to its end record, regardless of the rows, because its job has
+ * started another task.
  */
 export function endByRecord(task: BatchTask, record: EndRecord): void {
   if (task.status.kind === 'ended') return
-  task.status = byWhom(task, endedByRecord(task, record, task.cancelled))
+  task.status = attributeCancellation(task, endedByRecord(task, record, task.cancelled))
 }
 
-const beginningMsMax = 10_000
-const beginningLookMs = 50
+const scriptStartTimeoutMs = 10_000
+const scriptStartPollMs = 50
 
 /**
- * Waits for the scripts of jobs that the scheduler has just started: a signal before that would end
- * them. Gives up after a while if their records cannot be seen.
+ * Waits until the scripts of newly started jobs are running, because an earlier signal would
+ * terminate them. Times out if their start records do not appear.
  */
 export async function haveBegun(tasks: readonly BatchTask[], signal: AbortSignal): Promise<void> {
-  const untilMs = clock.monotonicMs() + beginningMsMax
+  const untilMs = clock.monotonicMs() + scriptStartTimeoutMs
   while (tasks.some((task) => startOf(task) === undefined) && clock.monotonicMs() < untilMs) {
-    await clock.sleep(beginningLookMs, signal)
+    await clock.sleep(scriptStartPollMs, signal)
   }
 }
 
-/** Whether it ended without having been started. */
+/** Returns whether the task finished without ever starting. */
 export function neverRan({ status }: BatchTask): boolean {
   return (
     status.kind === 'ended' &&
@@ -200,8 +198,9 @@ export function neverRan({ status }: BatchTask): boolean {
 }
 
 /**
- * The end of a task by its row, without the time for which its job was suspended for others.
- * Undefined when the row does not show how it ended. Then the records or the accounting will.
+ * Returns a task's outcome according to its row, excluding the time for which its job was suspended
+ * in favor of others. Returns undefined if the row contains no outcome; the records or accounting
+ * then provide it.
  */
 function endedByRow(task: BatchTask, row: BatchRow): EndedTask | undefined {
   const ended = endOf(task, row)
@@ -215,65 +214,66 @@ function endOf(task: BatchTask, row: BatchRow): EndedTask | undefined {
   const record = readEnd(task.base)
   const { how, exitCode } = verdict(row, task)
   if (how === undefined) return undefined
-  // The script has seen the end itself, so its record counts.
+  // The script observed the exit itself, so its record takes precedence.
   if (record && (how === 'exited' || how === 'cancelled')) {
     const ended = endedByRecord(task, record, how === 'cancelled')
     return { ...ended, ...timesOf(task, row, ended), ...measured(task, row, record) }
   }
   if (exitCode === undefined) return undefined
   if (how === 'exited' && exitCode === claimedElsewhereCode) return claimedBefore(task, row)
-  const began = startOf(task)
+  const claimedEpochMs = startOf(task)
   const now = clock.now()
   const endedEpochMs = row.endEpochMs || now
-  const words = row.reason === '' ? {} : { words: row.reason }
-  if (began === undefined && how === 'exited' && exitCode === noDirectoryCode) {
-    const why =
-      'the task could not enter its directory on the compute node; the administrator ' +
-      'must check that staging.jobs is mounted there and open to the job account'
-    return { ...neverStarted(task, endedEpochMs, {}), how: 'lost', words: why }
+  const detail = row.reason === '' ? {} : { words: row.reason }
+  if (claimedEpochMs === undefined && how === 'exited' && exitCode === noDirectoryCode) {
+    const message =
+      'cannot access the task directory on the compute node; the administrator must check that ' +
+      'staging.jobs is mounted there and accessible to the job account'
+    return { ...neverStarted(task, endedEpochMs, {}), how: 'lost', words: message }
   }
-  if (began === undefined && (how === 'cancelled' || (how === 'lost' && task.cancelled))) {
-    const ended = neverStarted(task, endedEpochMs, words)
+  if (claimedEpochMs === undefined && (how === 'cancelled' || (how === 'lost' && task.cancelled))) {
+    const ended = neverStarted(task, endedEpochMs, detail)
     if (task.cancelled || !row.startFailed) return ended
-    return { words: 'the site ended it before it could start', ...ended, how: 'lost' }
+    return { words: 'the site terminated the task before it started', ...ended, how: 'lost' }
   }
   const started = startIn(task, row.startEpochMs) ?? endedEpochMs
   const startedEpochMs = Math.min(started, endedEpochMs)
-  const kept = record && record.exitCode > 128 && how !== 'lost' ? record.exitCode : exitCode
+  const reportedCode =
+    record && record.exitCode > 128 && how !== 'lost' ? record.exitCode : exitCode
   return {
     kind: 'ended',
     how,
-    exitCode: kept,
+    exitCode: reportedCode,
     startedEpochMs,
     endedEpochMs,
     ...measured(task, row, record),
-    ...(how === 'exited' ? {} : words),
+    ...(how === 'exited' ? {} : detail),
   }
 }
 
 /**
- * For a job whose task had been started before. If another job started it, the records of that job
- * count. If it did so itself, the scheduler has started it a second time, which it does when the
- * first run is over or given up.
+ * Handles a job that found its task already claimed. If another job claimed it, that job's records
+ * apply. If the same job did, the scheduler has restarted it, which happens only after the first
+ * run has finished or was abandoned.
  */
 function claimedBefore(task: BatchTask, row: BatchRow): EndedTask | undefined {
   const start = readStart(task.base)
   if (start.kind !== 'claimed' || start.job !== row.jobId) return undefined
-  return givenUp(start.epochMs, row.startEpochMs || row.endEpochMs)
+  return abandonedRun(start.epochMs, row.startEpochMs || row.endEpochMs)
 }
 
-function givenUp(startedEpochMs: number, secondEpochMs: number): EndedTask {
-  const words = 'the scheduler started it a second time, so its first run was given up'
+function abandonedRun(startedEpochMs: number, secondEpochMs: number): EndedTask {
+  const words = 'the scheduler restarted the task and abandoned its first run'
   const endedEpochMs = Math.max(startedEpochMs, secondEpochMs)
   return { kind: 'ended', how: 'lost', exitCode: -1, startedEpochMs, endedEpochMs, words }
 }
 
-/** By how much the script's times may lie outside those of its job. */
-const aroundMsMax = 10_000
+/** Tolerance between the times that the script records and those of its job. */
+const timeToleranceMs = 10_000
 
 /**
- * The task can write its record itself, and would be charged for less than it took. So the record,
- * which is exact, counts only within the times that the scheduler shows.
+ * Returns the start and end times to charge. The record is exact, but a task could forge it to
+ * reduce its charge, so its times must be within a tolerance of those that the scheduler reports.
  */
 function timesOf(
   task: BatchTask,
@@ -283,16 +283,16 @@ function timesOf(
   const isFirst = task.cpuMsBefore === undefined && row.startEpochMs > 0
   return {
     startedEpochMs: isFirst
-      ? Math.min(startedEpochMs, row.startEpochMs + aroundMsMax)
+      ? Math.min(startedEpochMs, row.startEpochMs + timeToleranceMs)
       : startedEpochMs,
-    endedEpochMs: Math.max(endedEpochMs, row.endEpochMs - aroundMsMax),
+    endedEpochMs: Math.max(endedEpochMs, row.endEpochMs - timeToleranceMs),
   }
 }
 
 /**
- * The scheduler's accounting includes processes that have left the script, but it may be a minute
- * late or count whole seconds. The script is exact to the hundredth. Of several tasks in one job
- * the scheduler has only the sum.
+ * Combines the usage from the row and the record. The scheduler's accounting includes detached
+ * processes, but may lag by a minute or count whole seconds. The script has a resolution of 10 ms.
+ * For several tasks in one job, the scheduler reports only the sum.
  */
 function measured(
   task: BatchTask,
@@ -309,8 +309,9 @@ function measured(
 }
 
 /**
- * The command may have died of a cancel's signal before the script received it. Then the record
- * shows no cancel, but the scheduler or we know of one.
+ * Converts an end record to an outcome. A cancellation signal may kill the command before the
+ * script receives it. The record then shows no cancellation, but the scheduler or the driver knows
+ * of it.
  */
 function endedByRecord(task: BatchTask, record: EndRecord, cancelled: boolean): EndedTask {
   const { exitCode, durationMs, epochMs, memoryBytesPeak } = record
@@ -328,37 +329,43 @@ function endedByRecord(task: BatchTask, record: EndRecord, cancelled: boolean): 
   }
 }
 
-function unmentioned(task: BatchTask, walltimeSeconds: number): TaskStatus {
+function statusWithoutRow(task: BatchTask, walltimeSeconds: number): TaskStatus {
   const record = readEnd(task.base)
   if (record) return endedByRecord(task, record, task.cancelled)
   const [start, second] = [readStart(task.base), readRecord(`${task.base}.twice`)]
-  if (start.kind === 'claimed' && second) return givenUp(start.epochMs, second.epochMs)
+  if (start.kind === 'claimed' && second) return abandonedRun(start.epochMs, second.epochMs)
   const now = clock.now()
   task.missingSinceEpochMs ??= now
   const startedEpochMs = startOf(task)
-  // A stuck task does not run, even if it had been started before.
+  // A stuck task is not running, even if it was started earlier.
   const waited = startedEpochMs === undefined || task.stuck !== undefined
   if (task.cancelled && waited) return neverStarted(task, now, {})
-  // The date of the record is that of a file, which the task can change.
+  // The record's timestamp is a file time, which the task can change.
   const begunEpochMs = Math.min(startedEpochMs ?? 0, task.missingSinceEpochMs)
-  const goneEpochMs = Math.max(task.missingSinceEpochMs, begunEpochMs + walltimeSeconds * 1_000)
-  // An accounting that is back may still learn what happened in the meantime.
-  const overEpochMs = Math.max(goneEpochMs, task.unheardEpochMs) + patienceMs
-  if (task.unknownEpochMs < overEpochMs && now < goneEpochMs + unheardMsMax) {
+  const expiredEpochMs = Math.max(task.missingSinceEpochMs, begunEpochMs + walltimeSeconds * 1_000)
+  // After an outage, accounting may still receive records of the intervening period.
+  const overEpochMs = Math.max(expiredEpochMs, task.unheardEpochMs) + lostGraceMs
+  if (task.unknownEpochMs < overEpochMs && now < expiredEpochMs + accountingOutageMsMax) {
     return startedEpochMs === undefined ? task.status : running(task, startedEpochMs, false)
   }
   const lost = { kind: 'ended', how: 'lost', exitCode: -1, endedEpochMs: now } as const
   return { ...lost, startedEpochMs: startedEpochMs ?? now }
 }
 
-/** A stuck task was cancelled by us, so that it could not start after all. */
-function neverStarted(task: BatchTask, endedEpochMs: number, words: object): EndedTask {
+/**
+ * Returns the outcome of a task that never started. A stuck task is reported as lost, although the
+ * driver cancelled it.
+ */
+function neverStarted(task: BatchTask, endedEpochMs: number, detail: object): EndedTask {
   const at = { exitCode: -1, startedEpochMs: endedEpochMs, endedEpochMs } as const
-  if (task.stuck === undefined) return { kind: 'ended', how: 'cancelled', ...at, ...words }
+  if (task.stuck === undefined) return { kind: 'ended', how: 'cancelled', ...at, ...detail }
   return { kind: 'ended', how: 'lost', ...at, words: task.stuck }
 }
 
-/** An end by the site's operators counts as lost, unless we had asked for it. */
+/**
+ * Maps a row's phase to an outcome. Termination by the site is reported as lost unless the driver
+ * requested it.
+ */
 function verdict(
   { phase, exitCode }: BatchRow,
   { cancelled, stuck }: BatchTask,

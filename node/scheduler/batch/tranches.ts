@@ -1,5 +1,5 @@
-// Stores the submissions of a command-line scheduler's driver, and has the commands that its other
-// files use: query rows, end jobs.
+// Persists the submissions of the batch engine, and provides the operations that its modules share:
+// querying rows and cancelling jobs.
 
 import type { FSWatcher } from 'node:fs'
 import type { Outcome } from '../../../protocol/base/outcome.ts'
@@ -12,14 +12,14 @@ import { batchTasks, type BatchTask } from './task-state.ts'
 export interface Scheduler {
   readonly dialect: SchedulerDialect
   readonly shell: BatchShell
-  /** The node's own user. */
+  /** The daemon's user. */
   readonly user: string
 }
 
 export interface Note {
-  /** Undefined from before the submission until its answer is known. */
+  /** Undefined until the outcome of the submission is known. */
   readonly jobId: string | undefined
-  /** Positions that we have cancelled. */
+  /** Positions that the driver has cancelled. */
   readonly cancelled: readonly number[]
   readonly stuck?: readonly { readonly position: number; readonly words: string }[]
   readonly worklifeSeconds?: number
@@ -29,10 +29,10 @@ export interface Tranche {
   readonly sequence: number
   readonly submission: Submission
   readonly tasks: readonly BatchTask[]
-  /** For so long after its start, a job begins further tasks; 0: it runs only its own. */
+  /** Time after its start during which a job starts additional tasks. 0: only its own task. */
   readonly worklifeSeconds: number
   jobId: string | undefined
-  /** Some jobs still wait although others have run their tasks. */
+  /** Some jobs are still pending although other jobs have run their tasks. */
   hasIdleJobs: boolean
 }
 
@@ -41,19 +41,22 @@ export interface Session {
   readonly tranches: Map<string, Tranche>
   readonly submitting: Map<string, Promise<Outcome<{ readonly localId: string }, SubmitRefusal>>>
   sequence: number
-  /** The newest that was read. */
+  /** Most recently queried capacity. */
   capacity: Capacity | undefined
   hints: FSWatcher | undefined
   /** Aborted when the driver stops. */
   readonly stopping: AbortController
-  /** The answer of the accounting, while it is awaited; it never rejects. */
+  /** Accounting query in progress. The promise never rejects. */
   accounting: Promise<AccountingResponse> | undefined
-  /** The accounting is not asked before this time. The pauses grow while it has nothing new. */
+  /**
+   * Earliest time of the next accounting query. The interval grows while queries return no new
+   * results.
+   */
   accountingNotBeforeEpochMs: number
   accountingPauseMs: number
 }
 
-/** The answer of the accounting, or why there is none. */
+/** Result of an accounting query, or the cause of its failure. */
 export type AccountingResponse =
   | { readonly askedEpochMs: number; readonly rows: readonly BatchRow[] }
   | { readonly rows: undefined; readonly cause: unknown }
@@ -88,7 +91,7 @@ export function isUnfinished({ jobId, tasks, hasIdleJobs }: Tranche): boolean {
   return jobId !== undefined && (hasIdleJobs || tasks.some(({ status }) => status.kind !== 'ended'))
 }
 
-/** The users of the node and of the accounts that it submits for. */
+/** Returns the daemon's user and the accounts that it submits jobs as. */
 export function usersOf({ user }: Scheduler, session: Session): string[] {
   const users = new Set([user])
   for (const { submission } of session.tranches.values()) {
@@ -106,14 +109,14 @@ export async function askRows(
   const { dialect, shell } = scheduler
   const jobs: KnownJob[] = []
   for (const [tag, tranche] of session.tranches) {
-    const meant = onlyTag === undefined ? isUnfinished(tranche) : tag === onlyTag
+    const selected = onlyTag === undefined ? isUnfinished(tranche) : tag === onlyTag
     const { jobId, tasks } = tranche
-    if (meant && jobId !== undefined) jobs.push({ tag, jobId, tasks: tasks.length })
+    if (selected && jobId !== undefined) jobs.push({ tag, jobId, tasks: tasks.length })
   }
   const only = onlyTag === undefined ? {} : { onlyTag }
   const command = dialect.query({ users: usersOf(scheduler, session), jobs, ...only })
   const rows = [...dialect.readRows(await shell.run(command, signal))]
-  // A scheduler may show jobs only to their owner and to root, as Slurm does with PrivateData.
+  // A scheduler may show jobs only to their owner and root, as Slurm does with PrivateData.
   const seen = new Set(rows.map(({ tag }) => tag))
   const unseen = !usesSudo()
     ? []

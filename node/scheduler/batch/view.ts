@@ -1,41 +1,43 @@
-// Shows a task its directory also under the path where it was submitted from, by bubblewrap on the
-// compute node. Nothing else changes: this is no sandbox. What the task may see and do is up to the
-// scheduler and the account.
+// Bind-mounts a task's directory at the path from which the job was submitted, using bubblewrap on
+// the compute node. This is not a sandbox: the scheduler and the account alone determine what the
+// task can access.
 //
-// Where that path does not exist or may not be entered, the lowest directory above it that exists
-// is replaced by a copy with the same entries, in which the path can be made. Nothing is made on
-// any disk. Since 0.12 bubblewrap goes only through directories that may be read. A directory on
-// the way that may only be entered is replaced by one that holds the ways to this path, to the task
-// and to its home. bubblewrap would die of a signal for the task, so it ignores them all
+// If the path does not exist or is not searchable, its nearest existing ancestor is replaced by a
+// copy with the same entries, in which the path can be created. Nothing is created on disk. Since
+// 0.12, bubblewrap traverses only readable directories. An ancestor that is only searchable is
+// therefore replaced by a directory with the entries that lead to this path, the task directory and
+// the home directory. Signals for the task would terminate bubblewrap, so it ignores them all
 // (signal-shield.ts).
 
 import { quote } from '../processes/quote.ts'
 import { nothingRestores, restoringArguments } from '../processes/signal-shield.ts'
 
-/** The arguments before a task's command, which starts in the task's directory. */
+/** Returns the argument prefix for a task's command, which must start in the task directory. */
 export function viewArguments(seenAt: string | undefined): readonly string[] {
   return seenAt === undefined ? [] : ['sh', '-c', viewProgram, 'gridnode-view', seenAt]
 }
 
 const signals = ['HUP', 'INT', 'QUIT', 'USR1', 'USR2', 'ALRM', 'TERM', 'XCPU']
 
-/** Compute nodes may differ from each other, so each tries for itself. */
-const restoring = restoringArguments(signals)
+/** Compute nodes may differ, so each node probes for an available tool. */
+const restoreSignals = restoringArguments(signals)
   .map(([program, ...args]) => {
-    const words = `"$gn_tool" ${args.map(quote).join(' ')}`
-    return `if gn_tool=$(command -v ${program}) && ${words} true 2>/dev/null
-then set -- ${words} "$@"`
+    const command = `"$gn_tool" ${args.map(quote).join(' ')}`
+    return `if gn_tool=$(command -v ${program}) && ${command} true 2>/dev/null
+then set -- ${command} "$@"`
   })
   .join('\nel')
 
-/** In a task's directory. If it exists, the task writes a wrapper for srun to `.gridnode/bin`. */
+/**
+ * Relative to the task directory. If it exists, the task writes an srun wrapper to `.gridnode/bin`.
+ */
 export const realProgramsName = '.gridnode/real'
 
 /**
  * Mounts the wrapper over srun, so that it also runs when a script uses the absolute path or resets
  * PATH. The real program is mounted in the task's directory, unless it depends on its location.
  */
-const coveringSrun = `if [ -n "$SLURM_JOB_ID" ] && [ -d ${realProgramsName} ] &&
+const mountSrunWrapper = `if [ -n "$SLURM_JOB_ID" ] && [ -d ${realProgramsName} ] &&
   gn_tool=$(command -v srun) && gn_tool=$(readlink -f "$gn_tool") &&
   [ "\${gn_tool##*/}" = srun ] && ! LC_ALL=C grep -qa -e '[$]ORIGIN' -e '^#!' "$gn_tool"; then
   mkdir -p .gridnode/bin && true >>.gridnode/bin/srun && true >>${realProgramsName}/srun &&
@@ -43,14 +45,17 @@ const coveringSrun = `if [ -n "$SLURM_JOB_ID" ] && [ -d ${realProgramsName} ] &&
       --ro-bind "$gn_here/.gridnode/bin/srun" "$gn_tool" "$@"
 fi`
 
-/** Its variables have a prefix, so that they do not change those of the job. */
+/**
+ * Shell program that sets up the view. Its variables are prefixed, so that they do not overwrite
+ * those of the job.
+ */
 export const viewProgram = `gn_seen=$1 gn_here=$(pwd -P)
 shift
 gn_path=$PATH PATH=\${GRIDNODE_HOST_PATH:-$PATH}
-${restoring}
+${restoreSignals}
 else echo 'gridnode: the task cannot start: ${nothingRestores}' >&2; exit 125; fi
 set -- --chdir "$gn_seen" --setenv PATH "$gn_path" --setenv GRIDNODE_VIEW_OF "$gn_here" -- "$@"
-${coveringSrun}
+${mountSrunWrapper}
 gn_base=$gn_seen
 until [ -z "$gn_base" ] || [ -x "$gn_base/." ]; do gn_base=\${gn_base%/*}; done
 set -- --bind "$gn_here" "$gn_seen" "$@"

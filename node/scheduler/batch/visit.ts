@@ -1,20 +1,20 @@
-// Starts a process beside a running task, for any scheduler that runs our job script. The script
-// starts it, so it has the task's resources, account, variables and directory. The node and the
-// script share only the directory of the task's records:
+// Starts a process inside a running task, on any scheduler that runs the job script. The script
+// starts the process, so it has the task's resources, account, environment and directory. The
+// daemon and the script share only the directory of the task's records:
 //   <directory>/.gridnode/<tag>.door          the name of a new request
 //   <directory>/.gridnode/<tag>.bell          wakes the script, if it is on the same machine
-//   <directory>/.gridnode/<tag>.visit-<name>  the command, its streams, a heartbeat of the caller
+//   <directory>/.gridnode/<tag>.visit-<name>  the command, its streams, the caller's heartbeat
 //
-// Invariants: the caller's half has only the rights of the task's account. So a link that the task
-// puts there leads to nothing that it could not reach itself. The process ends with the task, with
-// its caller, and a minute after the caller's machine fails.
+// Invariants: the caller's side has only the privileges of the task's account, so a symbolic link
+// that the task creates there grants no additional access. The process is terminated when the task
+// or the caller exits, and one minute after the caller's machine fails.
 
 import type { LocalAccount } from '../driver.ts'
 import { accountArguments } from '../processes/switch-account.ts'
 
 /**
- * Part of the job script: waits for `$pause`, or until a process on this machine writes to the
- * pipe. The sleeping process holds the pipe open, so that its end is noticed as well.
+ * Job script fragment that waits for `$pause` seconds or until a local process writes to the FIFO.
+ * The sleep process keeps the FIFO open, so its exit also ends the wait.
  */
 export const dozing = `doze() {
   if [ -p "$1" ]; then
@@ -24,11 +24,11 @@ export const dozing = `doze() {
 }`
 
 /**
- * Part of the job script, in a loop: starts the process that was requested beside task `$child`.
- * The function `task_variables` gives it the task's environment.
+ * Job script fragment, run in a loop, that starts a requested process alongside task `$child`. The
+ * function `task_variables` sets the task's environment for it.
  */
 export const openDoor = `{ true >>"$base.door" && read -r visit <"$base.door"; } || visit=
-  # Who was here may come again soon.
+  # Poll faster for a while after a request, because another may follow.
   calm=$((\${calm:-0} + 1))
   [ "$calm" -lt 600 ] || pause=1
   case $visit in
@@ -42,17 +42,17 @@ export const openDoor = `{ true >>"$base.door" && read -r visit <"$base.door"; }
     ;;
   esac`
 
-/** The most that its output may take on the disk while it runs. */
+/** Maximum disk space for each stream of the process. */
 const streamBytesMax = 1024 * 1024 * 1024
 
 /**
- * Functions of both halves. They exchange data by files that exist from the start and grow, because
- * NFS may remember for half a minute that a name was missing. NFS sends written data when a file is
- * closed, and asks for its length when it is opened. So each half opens and closes all the time.
+ * Shell functions for both sides. They exchange data by appending to files that are created up
+ * front, because NFS may cache a negative lookup for 30 seconds. NFS flushes writes on close and
+ * refreshes the file size on open, so both sides reopen the files continually.
  */
 const common = `
 filled() { true <"$1" && [ -s "$1" ]; } 2>/dev/null
-# Each byte as it comes; ends when the process has gone and everything was given.
+# Copies data as it arrives; exits when the process has exited and all data is copied.
 follow() { exec tail -c +1 -s 0.02 -f --pid="$1"; }
 store() {
   ulimit -f ${streamBytesMax / 512}
@@ -61,10 +61,10 @@ store() {
 `
 
 /**
- * The half beside the task. It finds the processes that it has started by a variable, because they
- * may have left every group and session.
+ * The task's side. It identifies the processes that it started by an environment variable, because
+ * they may have left their process group and session.
  */
-const inside = `${common}
+const taskSide = `${common}
 visit=$1 task=$2 mark=GRIDNODE_VISIT=\${1##*-}
 mkdir "$visit/taken" || exit 0
 echo 1 >"$visit/begun"
@@ -81,7 +81,7 @@ finish() {
 tail -s 1 -f --pid=$$ /dev/null &
 open=$!
 (follow "$open" <"$visit/in") | {
-  # What a shell starts in the background is deaf to Ctrl-C; what timeout starts is not.
+  # Background commands of a shell ignore Ctrl-C; commands started by timeout do not.
   env "$mark" timeout --foreground 0 sh "$visit/command" 2>&1
   echo "$?" >"$visit/code"
   finish
@@ -107,13 +107,13 @@ finish
 `
 
 /**
- * The half of the caller. Its last part runs in a session of its own. It notices by the end of a
- * pipe that the caller has gone, and removes the request's directory. That ends the process.
+ * The caller's side. Its last stage runs in a separate session, detects the caller's exit as EOF on
+ * a pipe, and removes the request directory, which terminates the process.
  */
-const outside = `${common}
+const callerSide = `${common}
 base=$1 run=$2
 shift 2
-# The task may be so young that it has no place for records yet.
+# A task that has just started may not have a record directory yet.
 mkdir -p "\${base%/*}"
 umask 077
 name=$(od -An -N16 -tx1 /dev/urandom | tr -d ' \\n')
@@ -151,7 +151,7 @@ attend() {
       echo "$name" | put "$base.door"
       [ ! -p "$base.bell" ] || echo | put "$base.bell"
     else
-      echo 'the job script lets nobody in; is the job suspended?' >&2
+      echo 'the job script is not responding; the job may be suspended' >&2
       break
     fi
     sleep 0.1
@@ -178,10 +178,10 @@ exec 3>&1 4<&0
 `
 
 /**
- * The arguments before a command that is to run beside a task.
+ * Returns the argument prefix that runs a command inside a task.
  *
- * @param base path of the task's records without their extensions
+ * @param base path of the task's records, without the extension
  */
 export function visitArguments(base: string, account: LocalAccount | undefined): readonly string[] {
-  return [...accountArguments(account), 'sh', '-c', outside, 'gridnode-visit', base, inside]
+  return [...accountArguments(account), 'sh', '-c', callerSide, 'gridnode-visit', base, taskSide]
 }
