@@ -21,36 +21,36 @@ export function submitRefusal(
 ): SubmitRefusal | undefined {
   const queue = queueName(config)
   const { coresPerTask, memoryBytesPerTask, walltimeSeconds } = submission.resources
-  const fault = faultOf(submission)
-  if (fault) return { reason: 'refused', words: fault }
+  const problem = faultOf(submission)
+  if (problem) return { reason: 'refused', words: problem }
   if (submission.queue !== undefined && submission.queue !== queue) {
-    const words = `expected queue ${queue}, the only one here, got ${submission.queue}`
+    const words = `unknown queue ${submission.queue}: the only queue is ${queue}`
     return { reason: 'queueUnknown', words }
   }
-  const unable = missingAbility(abilities, submission)
-  if (unable !== undefined) return { reason: 'refused', words: unable }
-  const asked: readonly [what: string, most: number, came: number][] = [
+  const unsupported = missingAbility(abilities, submission)
+  if (unsupported !== undefined) return { reason: 'refused', words: unsupported }
+  const checks: readonly [unit: string, limit: number, requested: number][] = [
     ['cores', config.cores, coresPerTask],
     ['bytes of memory', config.memoryBytes, memoryBytesPerTask],
     ['seconds of walltime', config.walltimeSecondsMax, walltimeSeconds],
   ]
-  for (const [what, most, came] of asked) {
-    if (came <= most) continue
-    const words = `expected at most ${most} ${what} for a task, got ${came}; ask for less`
+  for (const [unit, limit, requested] of checks) {
+    if (requested <= limit) continue
+    const words = `${requested} ${unit} per task exceed the limit of ${limit}; request less`
     return { reason: 'tooLarge', words }
   }
-  const most = config.tasksQueuedMax ?? tasksQueuedMaxDefault
-  if (taskQueue.tasksQueued + submission.tasks.length <= most) return undefined
-  const words = `${taskQueue.tasksQueued} tasks wait and at most ${most} may; submit again later`
+  const limit = config.tasksQueuedMax ?? tasksQueuedMaxDefault
+  if (taskQueue.tasksQueued + submission.tasks.length <= limit) return undefined
+  const words = `the queue is full (${taskQueue.tasksQueued} tasks pending, limit ${limit}); try again later`
   return { reason: 'full', words }
 }
 
 function missingAbility(abilities: Abilities, { seenAt, account }: Submission): string | undefined {
   if (account !== undefined && !abilities.accounts) {
-    return `expected no other account, got ${account.name}: the node is not root or unsandboxed`
+    return `cannot run as account ${account.name}: the daemon must run as root and use the sandbox`
   }
   if (seenAt === undefined) return undefined
   return abilities.seenAt
     ? seenAtFault(seenAt)
-    : 'expected no path to show the directory under: there is no sandbox'
+    : 'cannot mount the task directory at the submission path: no sandbox is available'
 }

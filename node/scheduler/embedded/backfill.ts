@@ -1,9 +1,9 @@
-// Decides which queued tasks may start now: first come first served, with EASY backfill (Lifka,
-// "The ANL/IBM SP scheduling system", 1995). A later task may overtake only if it cannot delay the
-// first one that waits.
+// Selects the queued tasks that can start now: first come, first served, with EASY backfill (Lifka,
+// "The ANL/IBM SP scheduling system", 1995). A later task starts early only if it cannot delay the
+// first pending task.
 //
-// Invariants: pure. The earliest start of the first waiting task, as the walltimes promise it, is
-// never put off.
+// Invariants: pure. The earliest start time of the first pending task, as computed from the
+// walltimes, is never postponed.
 
 export interface Need {
   readonly cores: number
@@ -11,20 +11,20 @@ export interface Need {
 }
 
 export interface RunningTask extends Need {
-  /** When its walltime ends. */
+  /** Time at which the task's walltime expires. */
   readonly endsEpochMs: number
 }
 
-/** Tasks with the same need, at one place of the queue. */
+/** Tasks with identical requirements at one position in the queue. */
 export interface QueueEntry extends Need {
   readonly count: number
   readonly walltimeMs: number
 }
 
-/** So many entries of the queue are looked at, so that a decision stays cheap. */
+/** Maximum number of queue entries to examine, which limits the cost of a scheduling pass. */
 const entriesMax = 100
 
-/** How many tasks to start now, for each entry of `queue` that was looked at. */
+/** Returns the number of tasks to start now for each examined entry of `queue`. */
 export function startable(state: {
   readonly free: Need
   readonly running: () => readonly RunningTask[]
@@ -49,7 +49,7 @@ export function startable(state: {
     if (shadow) continue
     for (let i = 0; i < count; i++) started.push({ ...need(entry), endsEpochMs })
     if (count === entry.count) continue
-    // This entry is the first that waits. No later entry may delay its next task.
+    // This is the first entry that cannot start completely. No later entry may delay its next task.
     if (state.queue.length === starts.length) break
     shadow = reserve({ cores, memoryBytes }, [...state.running(), ...started], entry)
   }
@@ -57,9 +57,9 @@ export function startable(state: {
 }
 
 interface Shadow {
-  /** When the first waiting task can start at the latest. */
+  /** Latest start time of the first pending task. */
   readonly epochMs: number
-  /** The resources that are then free beside it. */
+  /** Resources that remain free when that task starts. */
   readonly spare: { cores: number; memoryBytes: number }
 }
 
@@ -77,7 +77,7 @@ function reserve(free: Need, running: readonly RunningTask[], first: Need): Shad
   return { epochMs, spare }
 }
 
-/** How many tasks of this need go into `free`. */
+/** Returns how many tasks of size `each` can run in `free`. */
 function fits(free: Need, each: Need): number {
   const byCores = Math.floor(free.cores / each.cores)
   const byMemory = each.memoryBytes > 0 ? Math.floor(free.memoryBytes / each.memoryBytes) : byCores

@@ -1,24 +1,24 @@
-// The settings of the embedded executor.
+// Defines the configuration of the embedded executor.
 
 import type { IsolationConfig } from './isolation.ts'
 
 export interface EmbeddedConfig extends IsolationConfig {
-  /** An absolute path. Only this executor uses it. */
+  /** Absolute path of a directory that only this executor uses. */
   readonly stateDirectory: string
   readonly cores: number
   readonly memoryBytes: number
   readonly walltimeSecondsMax: number
-  /** The configured speed, which is not measured; 1000 is the federation's reference core. */
+  /** Configured speed; it is not measured. 1000 is the federation's reference core. */
   readonly speedPermille: number
-  /** `default` when left out. */
+  /** Default: `default`. */
   readonly queue?: string
-  /** Between SIGTERM and SIGKILL; 10 when left out. */
+  /** Delay between SIGTERM and SIGKILL. Default: 10. */
   readonly graceSeconds?: number
-  /** For each output stream of a task; the rest is dropped. 64 MiB when left out. */
+  /** Limit for each output stream of a task; further output is dropped. Default: 64 MiB. */
   readonly outputBytesMax?: number
-  /** The number of tasks that may wait; 100,000 when left out. */
+  /** Maximum number of pending tasks. Default: 100,000. */
   readonly tasksQueuedMax?: number
-  /** How often memory and output are checked; 1,000 when left out. */
+  /** Interval between memory and output checks. Default: 1,000. */
   readonly sampleMs?: number
 }
 

@@ -1,7 +1,7 @@
 // Holds, suspends, resumes and signals tasks of the embedded executor.
 //
-// Invariants: a signal reaches every process that a task has started. It does not reach the
-// supervisor or the sandbox, which would die of it. The walltime of a suspended task runs on.
+// Invariants: a signal is sent to every process that a task has started, but not to the supervisor
+// or the sandbox, which it would terminate. The walltime of a suspended task continues to elapse.
 
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import { clock } from '../../system/clock.ts'
@@ -10,25 +10,25 @@ import { readProcess, sendSignal } from '../processes/process-table.ts'
 import { commandsOf } from '../processes/task-processes.ts'
 import { hold, release, setSuspended, type Task, type TaskQueue } from './queue.ts'
 
-/** Repeated, because a process may fork while the others are being stopped. */
+/** Signaling is repeated, because a process may fork while the others are being stopped. */
 const roundsMax = 8
-/** Between the start of a supervisor and that of the command. */
+/** Poll interval while waiting for a new supervisor to start its command. */
 const startingMs = 20
 const startingTries = 250
 
 /**
- * Changes the queue. The caller then stores which tasks are held and suspended, and calls
+ * Applies the action to the queue. The caller then persists the held and suspended tasks, and calls
  * `afterwards`.
  */
 export function control(
   taskQueue: TaskQueue,
   tasks: readonly Task[],
-  verb: ControlVerb,
+  action: ControlVerb,
 ): Outcome<{ afterwards(): Promise<void> }, ControlRefusal> {
   const nothing = { afterwards: () => Promise.resolve() }
-  // Includes tasks whose supervisor is only being started. The change waits for it.
+  // Includes tasks whose supervisor is still starting. The action waits for it.
   const running = tasks.filter(({ status }) => status.kind === 'running')
-  switch (verb.kind) {
+  switch (action.kind) {
     case 'hold':
       for (const task of tasks) hold(taskQueue, task)
       return ok(nothing)
@@ -36,13 +36,16 @@ export function control(
       for (const task of tasks) release(taskQueue, task)
       return ok(nothing)
     case 'requeue':
-      return refuse({ reason: 'unable', words: 'a task is started once here; submit it again' })
+      return refuse({
+        reason: 'unable',
+        words: 'the embedded executor cannot requeue a task; resubmit it',
+      })
     default: {
       if (running.length === 0 && tasks.some(({ status }) => status.kind !== 'ended')) {
-        return refuse({ reason: 'state', words: `${verb.kind}: expected running tasks, none runs` })
+        return refuse({ reason: 'state', words: `cannot ${action.kind}: no task is running` })
       }
-      if (verb.kind === 'signal') return ok({ afterwards: () => signalAll(running, verb.name) })
-      const isSuspended = verb.kind === 'suspend'
+      if (action.kind === 'signal') return ok({ afterwards: () => signalAll(running, action.name) })
+      const isSuspended = action.kind === 'suspend'
       for (const task of running) setSuspended(task, isSuspended)
       return ok({ afterwards: () => applySuspension(running, isSuspended) })
     }
@@ -55,15 +58,12 @@ async function signalAll(tasks: readonly Task[], name: string): Promise<void> {
   }
 }
 
-/**
- * Suspends or resumes running tasks. It is called again after a restart: doing it twice changes
- * nothing.
- */
+/** Suspends or resumes running tasks. Idempotent, because it is called again after a restart. */
 export async function applySuspension(tasks: readonly Task[], isSuspended: boolean): Promise<void> {
   for (const task of tasks) {
     const done = new Set<number>()
     await startedBy(task)
-    // The opposite may have been asked for in the meantime.
+    // The opposite action may have been requested in the meantime.
     const { status } = task
     if (status.kind !== 'running' || (status.suspended === true) !== isSuspended) continue
     for (let round = 0; round < roundsMax; round++) {
@@ -77,7 +77,7 @@ export async function applySuspension(tasks: readonly Task[], isSuspended: boole
   }
 }
 
-/** The processes of a task, once there are any. A supervisor that has just started has none. */
+/** Waits until a task has processes, and returns them. A newly started supervisor has none yet. */
 export async function startedBy(task: Task): Promise<readonly number[]> {
   let tries = 0
   while (tries < startingTries) {
@@ -85,7 +85,7 @@ export async function startedBy(task: Task): Promise<readonly number[]> {
     const found = processesOf(task)
     const isOver = status.kind !== 'running' || (pid !== undefined && !readProcess(pid))
     if (found.length > 0 || isOver) return found
-    // Before that, the task waits for its starter, which always reports the outcome.
+    // Without a process ID, the task is waiting for the starter, which always reports the outcome.
     if (pid !== undefined) tries += 1
     await clock.sleep(startingMs)
   }

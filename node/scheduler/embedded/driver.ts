@@ -1,11 +1,11 @@
-// The embedded executor: a small scheduler for a machine that has none. It counts cores and memory,
-// starts tasks in order with safe backfill, and runs each under a supervisor that outlives the
-// node.
+// Implements the embedded executor, a small scheduler for machines that have none. It accounts for
+// cores and memory, starts tasks in order with safe backfill, and runs each under a supervisor that
+// outlives the daemon.
 //
-// Invariants: all state lies in the state directory (tranches/ and records/), so a node that was
-// killed finds every task again. A task is started once, by the process that makes its start
-// record. The supervisor keeps the walltime, without the node. A task counts as `lost` only when
-// its supervisor provably is.
+// Invariants: all state is stored in the state directory (tranches/ and records/), so the daemon
+// recovers every task after it was killed. A task is started once, by the process that creates its
+// start record. The supervisor enforces the walltime independently of the daemon. A task is
+// reported as `lost` only if its supervisor is provably dead.
 
 import { mkdirSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -63,7 +63,7 @@ interface Note {
   readonly suspended?: readonly number[]
 }
 
-/** The state between `start` and `stop`. */
+/** State that exists between `start` and `stop`. */
 interface Session {
   readonly taskQueue: TaskQueue
   readonly store: TrancheStore<Note>
@@ -72,25 +72,25 @@ interface Session {
   readonly boot: string
   sequence: number
   sampler: Timer | undefined
-  /** Set while a dispatch is due, so that many events cause only one. */
+  /** Set while a dispatch is scheduled, so that multiple events cause a single dispatch. */
   dispatch: Timer | undefined
   hint: Timer | undefined
 }
 
-/** The pause after the system could not start a process. */
+/** Delay before retrying after a process could not be started. */
 const retryMs = 1_000
-/** Starting a process takes milliseconds. Between batches the node can do other work. */
+/** Starting a process takes milliseconds, so the daemon yields to other work between batches. */
 const startsPerBatch = 8
 const graceSecondsDefault = 10
 const outputBytesMaxDefault = 64 * 1024 * 1024
 const sampleMsDefault = 1_000
 const sampleMsMax = 10_000
-const samplePart = 50
+const samplePauseFactor = 50
 const supervisorsReadyMax = 64
 
 export class EmbeddedDriver implements Driver {
   readonly kind = 'embedded'
-  /** `start` adds what the sandbox can do. */
+  /** `start` adds the abilities that depend on the sandbox. */
   abilities: Abilities = {
     arrays: true,
     hold: true,
@@ -214,11 +214,11 @@ export class EmbeddedDriver implements Driver {
     for (const taskIndex of taskIndexes === 'all' ? tranche.tasks.keys() : taskIndexes) {
       const task = tranche.tasks.get(taskIndex)
       if (!task || task.status.kind === 'ended') continue
-      // The start record decides. If we make it, the task never starts. If its supervisor made it,
-      // that one is ready for the signal.
+      // The start record is the arbiter. If the driver creates it, the task never starts. If the
+      // supervisor created it, the supervisor is ready for the signal.
       const claimed = claimCancelled(task.base)
-      // We have cancelled it before. The order to start it may still be on its way, and has no
-      // effect while the record is there.
+      // The task was already cancelled. Its start request may still be in flight, but has no effect
+      // while the record exists.
       const isVoid = !claimed && readStart(task.base).kind === 'cancelled'
       if (isVoid && task.status.kind === 'running') continue
       if (!claimed || task.status.kind === 'queued') this.#updateStatus(session, task)
@@ -233,7 +233,7 @@ export class EmbeddedDriver implements Driver {
   async control(
     tag: string,
     taskIndexes: readonly number[] | 'all',
-    verb: ControlVerb,
+    action: ControlVerb,
     signal: AbortSignal,
   ): Promise<Outcome<undefined, ControlRefusal>> {
     const session = this.#ready(signal)
@@ -241,10 +241,10 @@ export class EmbeddedDriver implements Driver {
     if (!tranche) return ok(undefined)
     const indexes = taskIndexes === 'all' ? [...tranche.tasks.keys()] : taskIndexes
     const tasks = indexes.flatMap((one) => tranche.tasks.get(one) ?? [])
-    if (verb.kind === 'hold') {
+    if (action.kind === 'hold') {
       await Promise.all(tasks.map((task) => recall(session.launcher, task)))
     }
-    const done = control(session.taskQueue, tasks, verb)
+    const done = control(session.taskQueue, tasks, action)
     if (!done.ok) return done
     this.#save(session, tranche)
     await done.value.afterwards()
@@ -263,7 +263,7 @@ export class EmbeddedDriver implements Driver {
       launcher: { environment },
     } = this.#ready(signal)
     const task = taskQueue.tranches.get(tag)?.tasks.get(taskIndex)
-    if (!task) return refuse({ reason: 'state', words: 'no such task is here' })
+    if (!task) return refuse({ reason: 'state', words: 'task not found' })
     return enterTask(task, environment, this.#isolation?.sandbox, signal)
   }
 
@@ -297,7 +297,8 @@ export class EmbeddedDriver implements Driver {
   }
 
   #ready(signal: AbortSignal): Session {
-    if (signal.aborted) throw new SchedulerFailure('aborted', 'the caller gave up', signal.reason)
+    if (signal.aborted)
+      throw new SchedulerFailure('aborted', 'aborted by the caller', signal.reason)
     if (!this.#session) throw new SchedulerFailure('stopped', 'the executor is not started')
     return this.#session
   }
@@ -328,7 +329,7 @@ export class EmbeddedDriver implements Driver {
         if (note.held?.includes(task.taskIndex)) hold(taskQueue, task)
         if (note.suspended?.includes(task.taskIndex)) setSuspended(task, true)
       }
-      // Some tasks may not have received their suspension.
+      // Some tasks may not have received the stop signal before the restart.
       void applySuspension(
         [...tranche.tasks.values()].filter(
           ({ status }) => status.kind === 'running' && status.suspended,
@@ -336,7 +337,7 @@ export class EmbeddedDriver implements Driver {
         true,
       )
     }
-    // Records of tranches whose removal a crash has interrupted.
+    // Remove the records of tranches whose deletion was interrupted by a crash.
     for (const name of readdirSync(this.#recordsDirectory)) {
       if (taskQueue.tranches.has(name.split('.')[0] ?? '')) continue
       rmSync(join(this.#recordsDirectory, name), { force: true })
@@ -356,11 +357,11 @@ export class EmbeddedDriver implements Driver {
     if (found.kind === 'absent') return
     if (found.kind === 'running') {
       if (task.pid === found.pid) return
-      // An earlier node has started it, so we get no exit event for it.
+      // A previous daemon process started the task, so no exit event will arrive.
       setRunning(session.taskQueue, task, found.pid, found.startedEpochMs)
       session.watch.add(task.base)
-      const agoMs = clock.now() - found.startedEpochMs
-      session.launcher.starter.keep(limitsOf(session.launcher, task, agoMs))
+      const elapsedMs = clock.now() - found.startedEpochMs
+      session.launcher.starter.keep(limitsOf(session.launcher, task, elapsedMs))
       this.#sampleRegularly(session)
     } else {
       boundOutput(task.directory, this.#outputBytesMax, task.cut)
@@ -375,9 +376,9 @@ export class EmbeddedDriver implements Driver {
   }
 
   /**
-   * Removes a forgotten tranche, once its tasks and all orders to start one have ended. Until then
-   * the start record of a cancelled task must stay: without it, a supervisor with such an order
-   * would start the task.
+   * Removes a tranche after `forget`, once all its tasks and start requests have finished. Until
+   * then the start record of a cancelled task must remain; otherwise a supervisor with an
+   * outstanding request would start the task.
    */
   #eraseForgotten(session: Session, tranche: Tranche): boolean {
     const {
@@ -415,13 +416,13 @@ export class EmbeddedDriver implements Driver {
     const offered = next.filter((task) => launcher.ahead.has(task))
     const starts = next.filter((task) => !launcher.ahead.has(task))
     for (const task of starts) setRunning(taskQueue, task, undefined, clock.now())
-    // A supervisor may be taking them at this moment. Only its starter knows.
+    // A supervisor may be claiming these tasks right now, which only the starter can determine.
     if (offered.length > 0) {
       void Promise.all(offered.map((task) => recall(launcher, task))).then(() => {
         if (this.#session === session) this.#dispatch(session)
       })
     }
-    // Offered before they are started, so that the first task to end finds a next one.
+    // Offer tasks before launching, so that the first task to finish already has a successor.
     if (tasks.length > startsPerBatch) this.#dispatchSoon(session)
     else offerAhead(launcher)
     for (const task of starts) launch(launcher, task)
@@ -443,9 +444,9 @@ export class EmbeddedDriver implements Driver {
     this.#updateStatus(session, task)
     this.#eraseForgotten(session, task.tranche)
     if (task.status.kind !== 'running' || task.pid !== undefined) return
-    // It was not started, or its supervisor ended before it had made the start record (killed, or
-    // the disk is full). Nothing has run. If a supervisor comes all the same, only one of the two
-    // can make the record.
+    // The supervisor did not start, or exited before it created the start record (it was killed, or
+    // the disk is full), so nothing has run. If it does start late, only one of the two supervisors
+    // can create the record.
     enqueue(session.taskQueue, task)
     this.#dispatchSoon(session, retryMs)
   }
@@ -457,8 +458,8 @@ export class EmbeddedDriver implements Driver {
   }
 
   /**
-   * Checks the running tasks. On a busy machine this takes long, so it gets only a small part of
-   * the time.
+   * Samples the running tasks. This is slow on a busy machine, so the interval grows to keep
+   * sampling to a small fraction of the time.
    */
   #sampleInTurn(session: Session): void {
     const begin = clock.now()
@@ -470,7 +471,7 @@ export class EmbeddedDriver implements Driver {
     )
     session.sampler = undefined
     if (this.#session !== session || session.taskQueue.running.size === 0) return
-    const pauseMs = Math.min(sampleMsMax, (clock.now() - begin) * samplePart)
+    const pauseMs = Math.min(sampleMsMax, (clock.now() - begin) * samplePauseFactor)
     const sampleMs = Math.max(this.config.sampleMs ?? sampleMsDefault, pauseMs)
     session.sampler = clock.after(sampleMs, () => {
       this.#sampleInTurn(session)

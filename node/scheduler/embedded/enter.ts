@@ -1,6 +1,6 @@
-// Starts a process beside a running task of the embedded executor, in the task's directory and with
-// its environment. Where there is a sandbox, the process runs inside it, under the task's account,
-// and ends with the task.
+// Starts a process inside a running task of the embedded executor, in the task's directory and with
+// its environment. If the task is sandboxed, the process runs in the sandbox as the task's account,
+// and is terminated when the task finishes.
 
 import { existsSync, readlinkSync } from 'node:fs'
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
@@ -14,24 +14,24 @@ import { taskEnvironment } from '../tranche-store.ts'
 import { startedBy } from './control.ts'
 import type { Task } from './queue.ts'
 
-/** How long the start of a sandbox is waited for. */
-const beginningMs = 8_000
-const lookMs = 20
+/** Maximum time to wait for a sandbox to start. */
+const sandboxStartTimeoutMs = 8_000
+const pollMs = 20
 
 /**
- * Finds the user namespace to enter. Without root, bubblewrap makes the sandbox in one user
- * namespace, and starts the task in another one below it, which may not enter the other namespaces
- * of the first. No process is left in the first one. So the kernel is asked for it (NS_GET_USERNS,
- * ioctl_ns(2)), and nsenter(1) enters it.
+ * Perl program that enters the sandbox's owning user namespace. Without root, bubblewrap creates
+ * the sandbox in one user namespace and starts the task in a child namespace, which cannot join the
+ * parent's other namespaces. No process remains in the parent. The program therefore obtains it
+ * from the kernel (NS_GET_USERNS, ioctl_ns(2)) and passes it to nsenter(1).
  */
 const enterOwner = `use Fcntl;
 open(my $ipc, "<", "/proc/" . shift() . "/ns/ipc") or die "$!\\n";
-my $fd = ioctl($ipc, 0xb701, 0) or die "its user namespace: $!\\n";
+my $fd = ioctl($ipc, 0xb701, 0) or die "cannot get the user namespace: $!\\n";
 open(my $owner, "<&=", int($fd)) or die "$!\\n";
 fcntl($owner, F_SETFD, 0) or die "$!\\n";
 exec("nsenter", "--user=/proc/self/fd/" . int($fd), "--preserve-credentials", @ARGV);`
 
-/** @param inherited variables that all tasks of this executor inherit */
+/** @param inherited environment variables that all tasks of this executor inherit */
 export async function enterTask(
   task: Task,
   inherited: Readonly<Record<string, string>>,
@@ -43,13 +43,13 @@ export async function enterTask(
     tranche: { submission },
   } = task
   await startedBy(task)
-  if (!runs(task)) return refuse({ reason: 'state', words: 'the task does not run now' })
+  if (!isRunning(task)) return refuse({ reason: 'state', words: 'the task is not running' })
   const own = taskEnvironment(submission, task.taskIndex)
   if (!sandbox) return ok({ prefix: [], environment: { ...inherited, ...own }, cwd: directory })
   const inside = await insideOf(task, signal)
-  // The task has ended, and its supervisor may run another one.
+  // The task has finished, and its supervisor may be running another task.
   if (inside === undefined || existsSync(`${task.base}.end`)) {
-    return refuse({ reason: 'state', words: 'the task is just beginning, or ending' })
+    return refuse({ reason: 'state', words: 'the task is still starting or already finishing' })
   }
   const isRoot = process.getuid?.() === 0
   const drop = submission.account
@@ -63,7 +63,7 @@ export async function enterTask(
         '--',
       ]
   const { variables, prefix } = renamedForSandbox(own)
-  const goThere = [
+  const changeDirectory = [
     'sh',
     '-c',
     'cd "$1" && shift && exec "$@"',
@@ -81,7 +81,7 @@ export async function enterTask(
       '--',
       ...(isRoot ? [] : ['nsenter', '--target=1', '--user', '--preserve-credentials', '--']),
       ...drop,
-      ...goThere,
+      ...changeDirectory,
       ...prefix,
     ],
     environment: { ...inherited, ...variables, HOME: '/tmp', TMPDIR: '/tmp' },
@@ -89,32 +89,35 @@ export async function enterTask(
   })
 }
 
-function runs({ status, pid }: Task): boolean {
+function isRunning({ status, pid }: Task): boolean {
   return status.kind === 'running' && pid !== undefined
 }
 
-/** A process of the task that is in its sandbox. The first ones may not be there yet. */
+/**
+ * Waits for a process of the task to appear in its sandbox. The first processes may still be
+ * outside.
+ */
 async function insideOf(task: Task, signal: AbortSignal): Promise<number | undefined> {
-  const untilMs = clock.monotonicMs() + beginningMs
-  while (runs(task)) {
+  const untilMs = clock.monotonicMs() + sandboxStartTimeoutMs
+  while (isRunning(task)) {
     const inside = firstInside(task.pid!)
     if (inside !== undefined || clock.monotonicMs() >= untilMs) return inside
-    await clock.sleep(lookMs, signal)
+    await clock.sleep(pollMs, signal)
   }
   return undefined
 }
 
-/** The oldest process of the task whose process ids are in another namespace than ours. */
+/** Returns the task's oldest process that is in a different PID namespace than the daemon. */
 function firstInside(supervisor: number): number | undefined {
-  const ours = namespaceOf(process.pid)
+  const own = namespaceOf(process.pid)
   const inside = readDescendants(supervisor)
     .filter((pid) => {
-      const theirs = namespaceOf(pid)
-      return theirs !== undefined && theirs !== ours
+      const namespace = namespaceOf(pid)
+      return namespace !== undefined && namespace !== own
     })
     .flatMap((pid) => readProcess(pid) ?? [])
     .sort((a, b) => a.born - b.born || a.pid - b.pid)
-  // The first one waits for the command. Both are in the right place.
+  // The oldest process waits for the command. Both are in the required namespaces.
   return inside[0]?.pid
 }
 

@@ -1,10 +1,10 @@
-// Finds the state of a task from its records and the process table. Only here a task is declared
-// lost.
+// Determines the state of a task from its records and the process table. This is the only place
+// that declares a task lost.
 //
-// Invariant: `lost` needs proof. Either the machine has restarted since the supervisor claimed the
-// task. Or no process is the supervisor, and afterwards there is still no end record. What such a
-// supervisor left running is killed before the task is reported, so that it cannot run beside its
-// successor.
+// Invariant: `lost` requires proof. Either the machine has rebooted since the supervisor claimed
+// the task, or the supervisor process no longer exists and there is still no end record afterward.
+// The remaining processes of such a supervisor are killed before the task is reported, so that they
+// cannot run concurrently with a retry.
 
 import type { EndedTask } from '../driver.ts'
 import { isAlive, killSession } from '../processes/process-table.ts'
@@ -21,16 +21,19 @@ export type Found =
   | { readonly kind: 'absent' }
   | {
       readonly kind: 'running'
-      /** The process id of the supervisor. */
+      /** Process ID of the supervisor. */
       readonly pid: number
       readonly born: number
       readonly startedEpochMs: number
     }
   | EndedTask
 
-/** `base` is the path of the task's records, `boot` the machine's present boot id. */
+/**
+ * Returns the state of a task. `base` is the path of its records, and `boot` is the current boot
+ * ID.
+ */
 export function inspect(base: string, boot: string): Found {
-  // In this order: when there is an end record, the start record is complete.
+  // Read the end record first: if it exists, the start record is complete.
   const end = readEnd(base)
   const start = readStart(base)
   if (start.kind === 'absent') return start
@@ -42,15 +45,14 @@ export function inspect(base: string, boot: string): Found {
       const { pid, born } = claimer
       return { kind: 'running', pid, born, startedEpochMs: start.epochMs }
     }
-    // The record may have been completed while we looked for the process that writes it.
+    // The record may have been completed during the search for its writer.
     if (readStart(base).kind !== 'torn') return inspect(base, boot)
   } else if (start.kind === 'started' && start.boot === boot) {
     const { pid, born, epochMs } = start
     if (isAlive(pid, born)) return { kind: 'running', pid, born, startedEpochMs: epochMs }
     killSession(pid, born)
   }
-  // It may have written its end record between our look for the record and our look for the
-  // process.
+  // The supervisor may have written the end record between the record check and the process check.
   const meanwhile = readEnd(base)
   if (meanwhile) return endedTask(readStart(base), meanwhile)
   recordLost(base)

@@ -1,11 +1,11 @@
-// Keeps tasks of the embedded executor apart and within limits. Finds out which means work on this
-// machine, and what other sites learn about them.
+// Isolates the tasks of the embedded executor and enforces resource limits. Detects which
+// mechanisms work on this machine, and builds the report that other sites see.
 //
-// One task can harm a whole machine by endless processes, open files, or one file that fills the
-// disk. The kernel's limits for that are inherited. So they are set once, for the process that
-// starts all tasks, and cost a task nothing. Processes are counted for the task's control group, if
-// it has one. Otherwise the kernel counts those of an account; in the sandbox of a plain account
-// these are those of the task. It does not limit root, so the executor checks the number itself
+// A task can harm the entire machine with too many processes or open files, or with a file that
+// fills the disk. The kernel limits for these are inherited, so they are set once on the process
+// that starts all tasks, at no cost per task. Processes are counted per cgroup if the task has one.
+// Otherwise the kernel counts them per account, which in the sandbox of an unprivileged account
+// means per task. The kernel does not limit root, so the executor also checks the count itself
 // (sample.ts).
 
 import { readFileSync, statfsSync } from 'node:fs'
@@ -15,31 +15,33 @@ import { openMemoryGroups, type MemoryGroups } from '../processes/memory-groups.
 import { openSandbox, type SandboxOptions } from '../processes/sandbox.ts'
 
 export interface TaskLimits {
-  /** Processes and threads at once. */
+  /** Maximum number of concurrent processes and threads. */
   readonly processesMax: number
-  /** For one process. */
+  /** Limit per process. */
   readonly openFilesMax: number
-  /** For one file; half of the disk when left out. */
+  /** Limit per file. Default: half the size of the disk. */
   readonly fileBytesMax?: number | undefined
 }
 
 export interface IsolationConfig {
   readonly stateDirectory: string
-  /** `auto`: used where bubblewrap works. No sandbox when left out. */
+  /** `auto` uses bubblewrap if it works. Default: no sandbox. */
   readonly sandbox?: { readonly kind: 'auto' | 'bubblewrap' } & SandboxOptions
-  /** None when left out. */
+  /** Default: no limits. */
   readonly limits?: TaskLimits
 }
 
 export interface OpenIsolation {
   readonly sandbox: SandboxOptions | undefined
   readonly groups: MemoryGroups | undefined
-  /** The arguments before the program that starts tasks. */
+  /** Argument prefix for the program that starts tasks. */
   readonly prefix: readonly string[]
   readonly report: Isolation
 }
 
-/** @throws SchedulerFailure `missing`: the config demands a sandbox, and it does not work */
+/**
+ * @throws SchedulerFailure `missing` if the configuration requires a sandbox and it does not work
+ */
 export async function openIsolation(config: IsolationConfig): Promise<OpenIsolation> {
   const { limits, stateDirectory } = config
   const { sandbox, fault } = await openSandbox(config.sandbox)
@@ -95,20 +97,20 @@ function halfOfDisk(directory: string): number {
 const rows = { nofile: 'Max open files', fsize: 'Max file size', nproc: 'Max processes' } as const
 
 /**
- * The options of prlimit(1) that lower a limit to `wanted` if it is higher, and the limit that
- * results.
+ * Returns the prlimit(1) options that lower a limit to `requested` if it is higher, and the
+ * resulting limit.
  *
- * @param own `/proc/self/limits`
+ * @param own contents of `/proc/self/limits`
  */
 export function lowered(
   own: string,
   name: keyof typeof rows,
-  wanted: number,
+  requested: number,
 ): { options: string[]; most: number } {
   const [, soft = 'unlimited', hard = 'unlimited'] =
     new RegExp(`^${rows[name]} +(\\w+) +(\\w+) `, 'm').exec(own) ?? []
-  const most = Math.min(limitOf(hard), wanted)
-  if (limitOf(hard) <= wanted) return { options: [], most }
+  const most = Math.min(limitOf(hard), requested)
+  if (limitOf(hard) <= requested) return { options: [], most }
   return { options: [`--${name}=${Math.min(limitOf(soft), most)}:${most}`], most }
 }
 

@@ -1,9 +1,9 @@
-// Starts tasks of the embedded executor: writes the orders for their supervisors, and offers
-// further tasks that a supervisor may begin by itself when its own has ended.
+// Starts tasks of the embedded executor. Builds the start requests for their supervisors, and
+// offers further tasks that a supervisor can start on its own when its current task finishes.
 //
-// Invariants: only the tasks that wait first are offered, so the order is the one in which the node
-// would start them. A slot is never free between a task and the next. Until a supervisor takes an
-// offered task, it waits in the queue as before.
+// Invariants: only the tasks at the head of the queue are offered, so they start in the order in
+// which the daemon would start them. A slot is never free between one task and the next. An offered
+// task remains in the queue until a supervisor claims it.
 
 import { accessSync, constants, mkdirSync, statSync } from 'node:fs'
 import { basename, dirname, isAbsolute, join } from 'node:path'
@@ -27,41 +27,44 @@ export interface Launcher {
   readonly taskQueue: TaskQueue
   readonly starter: Starter
   readonly sandbox: SandboxOptions | undefined
-  /** Variables that all tasks inherit. */
+  /** Environment variables that all tasks inherit. */
   readonly environment: Readonly<Record<string, string>>
   readonly graceSeconds: number
   readonly groups: MemoryGroups | undefined
-  /** The newest arguments before a command, and how often they have changed. */
+  /** The most recent command wrapper, and the number of times that it has changed. */
   readonly wrappers: { last: string; count: number }
-  /** Tasks that are offered to supervisors. */
+  /** Tasks that are currently offered to supervisors. */
   readonly ahead: Set<Task>
-  /** Called when a supervisor has taken one. */
+  /** Called when a supervisor has claimed an offered task. */
   readonly onTaken: () => void
   /**
-   * Called when a task's supervisor has finished it, could not be started, or can no longer report.
+   * Called when a task's supervisor has finished the task, failed to start, or can no longer
+   * report.
    */
   readonly onExit: (task: Task) => void
 }
 
-/** About as many short tasks as end while the node is busy with something else. */
+/** Approximately the number of short tasks that finish while the daemon is busy with other work. */
 const aheadMax = 64
 
-/** Starts a task that the queue has as running. */
+/** Starts a task that the queue has already marked as running. */
 export function launch(launcher: Launcher, task: Task): void {
   const { sandbox, starter } = launcher
   const { submission } = task.tranche
-  makeOwn(launcher, task)
+  prepareTask(launcher, task)
   const own = taskEnvironment(submission, task.taskIndex)
   const { variables, prefix } = sandbox ? renamedForSandbox(own) : { variables: own, prefix: [] }
   const wrapper = wrapperOf(launcher, task)
-  const command = [...prefix, ...noVariable(submission.command)]
+  const command = [...prefix, ...escapeAssignment(submission.command)]
   const settings = {
     streams: submission.account === undefined ? '.gridnode' : '',
     groups: launcher.groups,
     variables,
     wrapper,
     command:
-      wrapper === '' ? asPath(command, own['PATH'] ?? launcher.environment['PATH']) : command,
+      wrapper === ''
+        ? resolveProgram(command, own['PATH'] ?? launcher.environment['PATH'])
+        : command,
   } as const
   task.tranche.orders++
   starter.start({
@@ -78,13 +81,16 @@ export function launch(launcher: Launcher, task: Task): void {
   })
 }
 
-/** Offers supervisors the tasks that wait first, as far as these are like their own. */
+/**
+ * Offers the tasks at the head of the queue to supervisors, as long as they belong to the same
+ * pool.
+ */
 export function offerAhead(launcher: Launcher): void {
   const { taskQueue, ahead } = launcher
   const next = tasksAhead(taskQueue)
-  const wanted = new Set(next)
+  const desired = new Set(next)
   for (const task of ahead) {
-    if (!wanted.has(task)) void recall(launcher, task)
+    if (!desired.has(task)) void recall(launcher, task)
   }
   if (ahead.size > aheadMax / 2) return
   for (const task of next) {
@@ -107,7 +113,7 @@ function tasksAhead({ waiting }: TaskQueue): Task[] {
 
 function offer(launcher: Launcher, task: Task): void {
   const { taskQueue, ahead } = launcher
-  makeOwn(launcher, task)
+  prepareTask(launcher, task)
   ahead.add(task)
   task.tranche.orders++
   task.handle = launcher.starter.offer({
@@ -128,7 +134,10 @@ function offer(launcher: Launcher, task: Task): void {
   })
 }
 
-/** Withdraws an offer. Afterwards the task runs, or it waits and only we can start it. */
+/**
+ * Withdraws an offer. Afterward the task is either running, or pending and can be started only by
+ * the daemon.
+ */
 export async function recall({ ahead }: Launcher, task: Task): Promise<void> {
   if (!ahead.has(task)) return
   const { handle } = task
@@ -138,14 +147,14 @@ export async function recall({ ahead }: Launcher, task: Task): Promise<void> {
   if (task.handle === handle) task.handle = undefined
 }
 
-/** The limits of a task that began `agoMs` ago. */
-export function limitsOf({ graceSeconds }: Launcher, task: Task, agoMs = 0): Limits {
+/** Returns the limits of a task that started `elapsedMs` ago. */
+export function limitsOf({ graceSeconds }: Launcher, task: Task, elapsedMs = 0): Limits {
   const { walltimeSeconds } = task.tranche.submission.resources
-  const walltimeMs = Math.max(0, walltimeSeconds * 1_000 - agoMs)
+  const walltimeMs = Math.max(0, walltimeSeconds * 1_000 - elapsedMs)
   return { base: task.base, walltimeMs, graceMs: graceSeconds * 1_000 }
 }
 
-/** The name of the task's memory group. */
+/** Returns the name of the task's memory cgroup. */
 export function groupOf({ base }: Task): string {
   return basename(base)
 }
@@ -154,8 +163,11 @@ function supervised({ tranche, taskIndex, directory }: Task): SupervisedTask {
   return { tag: tranche.submission.tag, taskIndex, directory }
 }
 
-/** Makes the task's own directories before its account can put links there. */
-function makeOwn({ sandbox, groups }: Launcher, task: Task): void {
+/**
+ * Creates the task's cgroup and private directories before its account can put symbolic links
+ * there.
+ */
+function prepareTask({ sandbox, groups }: Launcher, task: Task): void {
   const { tranche, directory } = task
   const { memoryBytesPerTask } = tranche.submission.resources
   if (memoryBytesPerTask > 0) groups?.add(groupOf(task), memoryBytesPerTask)
@@ -164,12 +176,12 @@ function makeOwn({ sandbox, groups }: Launcher, task: Task): void {
     mkdirSync(join(directory, '.gridnode'), { recursive: true })
     if (sandbox) mkdirSync(join(directory, temporaryName), { recursive: true })
   } catch {
-    // The supervisor will fail in the same way, and record that the task could not run in its
+    // The supervisor will hit the same error and record that the task could not run in its
     // directory.
   }
 }
 
-/** The arguments for the sandbox and for the task's account. */
+/** Returns the command prefix that sets up the sandbox and the task's account. */
 function wrapperOf({ sandbox }: Launcher, { tranche: { submission }, directory }: Task): string {
   if (!sandbox) return ''
   const { seenAt, account } = submission
@@ -178,8 +190,8 @@ function wrapperOf({ sandbox }: Launcher, { tranche: { submission }, directory }
 }
 
 /**
- * Shell text in which a task's directory and the one above are variables. If the texts of two tasks
- * are the same, one supervisor can start both.
+ * Returns shell text in which the task's directory and its parent are variables. One supervisor can
+ * start all tasks that produce the same text.
  */
 function shellText(argv: readonly string[], directory: string): string {
   const quoted = (text: string): string =>
@@ -196,17 +208,17 @@ function poolOf(launcher: Launcher, task: Task, wrapper: string): string {
   return `${task.tranche.pool}.${wrappers.count}`
 }
 
-/** Protects a program whose name contains `=`, which env(1) would take for a variable. */
-function noVariable(command: readonly string[]): readonly string[] {
+/** Wraps a program whose name contains `=`, which env(1) would parse as a variable assignment. */
+function escapeAssignment(command: readonly string[]): readonly string[] {
   return command[0]?.includes('=') ? ['/bin/sh', '-c', 'exec "$@"', 'sh', ...command] : command
 }
 
 /**
- * The command with its program's path. Without it, the supervisor's shell would run `exit` or
- * `kill` as its own command, and search for the others each time. env(1) runs a program that is not
- * found, and reports the error.
+ * Resolves the command's program to a path. Otherwise the supervisor's shell would run `exit` or
+ * `kill` as a builtin, and search PATH for other programs on every start. A program that is not
+ * found is run through env(1), which reports the error.
  */
-function asPath([program = '', ...rest]: readonly string[], path = ''): readonly string[] {
+function resolveProgram([program = '', ...rest]: readonly string[], path = ''): readonly string[] {
   if (program.includes('/')) return [program, ...rest]
   const found = path
     .split(':')

@@ -1,5 +1,5 @@
-// The embedded executor's queue in memory: which tasks wait, run and have ended, and what is free.
-// No I/O: the driver keeps it equal to the records on disk.
+// Maintains the embedded executor's in-memory queue: pending, running and finished tasks, and free
+// resources. Performs no I/O; the driver keeps it consistent with the records on disk.
 
 import { isDeepStrictEqual } from 'node:util'
 import type { Capacity, Observation, Submission, TaskStatus } from '../driver.ts'
@@ -10,33 +10,33 @@ export interface Task {
   readonly tranche: Tranche
   readonly taskIndex: number
   readonly directory: string
-  /** The path of its records without their extensions. */
+  /** Path of the task's records, without the extension. */
   readonly base: string
   status: TaskStatus
-  /** The supervisor's process id, while it runs. */
+  /** Process ID of the supervisor while the task runs. */
   pid: number | undefined
-  /** The handle of its offer to supervisors. */
+  /** Handle of the offer to supervisors, if the task was offered. */
   handle: Handle | undefined
   memoryBytesPeak: number | undefined
-  /** Output streams that were cut because they were too long. */
+  /** Output streams that were truncated for exceeding the size limit. */
   readonly cut: Set<string>
 }
 
 export interface Tranche {
   readonly sequence: number
   readonly submission: Submission
-  /** The same for successive tranches that differ only in where their tasks run. */
+  /** Identical for consecutive tranches that differ only in their task directories. */
   readonly pool: string
   readonly tasks: ReadonlyMap<number, Task>
-  /** In order. */
+  /** Pending tasks, in start order. */
   readonly queued: Set<Task>
   /**
-   * Its results are stored elsewhere. It is no longer reported, and is removed when its last task
-   * has ended.
+   * The caller has stored the results. The tranche is no longer reported, and is removed when its
+   * last task finishes.
    */
   forgotten: boolean
   unfinished: number
-  /** The number of orders to start one of its tasks that a supervisor may still follow. */
+  /** Number of outstanding start requests that a supervisor may still execute. */
   orders: number
 }
 
@@ -50,7 +50,7 @@ export interface TaskQueue {
   readonly running: Set<Task>
   /** Tranches with queued tasks, in order of submission. */
   waiting: Set<Tranche>
-  /** The tranche that was added last. */
+  /** Most recently added tranche. */
   last: Tranche | undefined
 }
 
@@ -132,12 +132,12 @@ export function enqueue(taskQueue: TaskQueue, task: Task): void {
   if (taskQueue.waiting.has(tranche)) return
   const waiting = [...taskQueue.waiting, tranche]
   const last = waiting.at(-2)
-  if (last && inTurn(last, tranche) > 0) waiting.sort(inTurn)
+  if (last && byPriority(last, tranche) > 0) waiting.sort(byPriority)
   taskQueue.waiting = new Set(waiting)
 }
 
-/** Sorts by order of submission, with jobs of other sites last. */
-function inTurn(a: Tranche, b: Tranche): number {
+/** Orders tranches by submission sequence, with guest jobs last. */
+function byPriority(a: Tranche, b: Tranche): number {
   return (
     Number(a.submission.guest ?? false) - Number(b.submission.guest ?? false) ||
     a.sequence - b.sequence
@@ -186,7 +186,7 @@ export function setSuspended(task: Task, isSuspended: boolean): void {
     : { kind: 'running', startedEpochMs }
 }
 
-/** The held and suspended tasks, so that they can be stored. */
+/** Returns the held and suspended tasks, for persisting. */
 export function halted({ tasks }: Tranche): {
   readonly held: readonly number[]
   readonly suspended: readonly number[]
@@ -202,7 +202,7 @@ export function halted({ tasks }: Tranche): {
   }
 }
 
-/** Takes a task from the queue, or frees its slot. */
+/** Removes a task from the queue or frees its slot. */
 function leave(taskQueue: TaskQueue, task: Task): void {
   const { tranche } = task
   if (tranche.queued.delete(task)) {
@@ -215,7 +215,7 @@ function leave(taskQueue: TaskQueue, task: Task): void {
   }
 }
 
-/** The tasks to start now, in order. Changes nothing. */
+/** Returns the tasks to start now, in order. Has no side effects. */
 export function nextStarts(taskQueue: TaskQueue, nowEpochMs: number, graceSeconds: number): Task[] {
   if (taskQueue.coresFree <= 0 || taskQueue.waiting.size === 0) return []
   const queue: Tranche[] = []

@@ -1,6 +1,7 @@
-// Checks running tasks now and then for too much memory and too much output. Memory is that of the
-// task's whole session, so its limit is exact only to within one check. An address-space limit
-// (ulimit -v) would be exact but wrong: many runtimes reserve far more than they use.
+// Periodically checks running tasks against their memory and output limits. Memory is summed over
+// the task's entire session, so a task can exceed its limit until the next sample. An address space
+// limit (ulimit -v) would be exact but unsuitable, because many runtimes reserve far more than they
+// use.
 
 import {
   closeSync,
@@ -18,7 +19,7 @@ import { groupOf, type Launcher } from './launch.ts'
 import type { Task } from './queue.ts'
 
 export interface SampledTask {
-  /** The id of the session, which is its supervisor's process id. */
+  /** Session ID, which is the supervisor's process ID. */
   readonly session: number
   readonly memoryBytesMax: number
 }
@@ -28,7 +29,7 @@ export interface Sampled {
   readonly exceeded: boolean
 }
 
-/** Calls `halt` with the tasks that use too much memory. */
+/** Calls `halt` for each task that exceeds its memory limit. */
 export function sampleRunning(
   { taskQueue: { running }, groups }: Launcher,
   limits: { readonly outputBytesMax: number; readonly processesMax: number | undefined },
@@ -36,7 +37,7 @@ export function sampleRunning(
 ): void {
   const known = [...running].filter((task) => {
     const seen = groups?.look(groupOf(task))
-    // The kernel has killed one process, and the others might wait for it for ever.
+    // The kernel has killed one process, and the others might wait for it indefinitely.
     if (seen === 'killed') halt(task)
     return seen === undefined && task.pid !== undefined
   })
@@ -54,7 +55,7 @@ export function sampleRunning(
   )
   for (const task of running) boundOutput(task.directory, limits.outputBytesMax, task.cut)
   for (const [task, { bytes, exceeded }] of sampled) {
-    // The processes may already be those of the supervisor's next task.
+    // The processes may already belong to the supervisor's next task.
     if (existsSync(`${task.base}.end`)) continue
     task.memoryBytesPeak = Math.max(task.memoryBytesPeak ?? 0, bytes)
     if (exceeded) halt(task)
@@ -62,9 +63,9 @@ export function sampleRunning(
 }
 
 /**
- * The memory that each of `tasks` uses, by the same keys. Tasks that have just ended are left out.
- * More than `processesMax` processes count as too much memory, because they exhaust the machine
- * sooner than their pages do.
+ * Returns the memory usage of `tasks` under the same keys, omitting tasks that have just finished.
+ * More than `processesMax` processes are treated as exceeding the memory limit, because they
+ * exhaust the machine before their pages do.
  */
 export function sampleMemory<Key>(
   tasks: ReadonlyMap<Key, SampledTask>,
@@ -73,34 +74,37 @@ export function sampleMemory<Key>(
   const sessions = readSessions(new Set([...tasks.values()].map((task) => task.session)))
   const sampled = new Map<Key, Sampled>()
   for (const [key, { session, memoryBytesMax }] of tasks) {
-    // Left out are the supervisor itself and processes of earlier tasks.
+    // Exclude the supervisor itself and the processes of earlier tasks.
     const members = sinceLastChild(session, sessions.get(session) ?? [])
     if (members.length === 0) continue
     let bytes = members.reduce((sum, member) => sum + member.residentBytes, 0)
-    // Shared pages were counted for each process. Before a task is ended, they are counted exactly.
-    const isCrowd = members.length > processesMax
-    if (bytes > memoryBytesMax && !isCrowd) bytes = proportionalBytes(members)
-    sampled.set(key, { bytes, exceeded: isCrowd || (memoryBytesMax > 0 && bytes > memoryBytesMax) })
+    // The sum counts shared pages once per process. Count them exactly before terminating a task.
+    const hasTooManyProcesses = members.length > processesMax
+    if (bytes > memoryBytesMax && !hasTooManyProcesses) bytes = proportionalBytes(members)
+    sampled.set(key, {
+      bytes,
+      exceeded: hasTooManyProcesses || (memoryBytesMax > 0 && bytes > memoryBytesMax),
+    })
   }
   return sampled
 }
 
 const streams = ['stdout', 'stderr'] as const
-/** Room for the line which tells that a stream was cut. */
+/** Space reserved for the truncation notice. */
 const noteBytesMax = 64
 
 /**
- * Cuts a task's output to `bytesMax` for each stream, and adds the cut streams to `cut`. The files
- * are open for appending, so later output lands behind the cut.
+ * Truncates each output stream of a task to `bytesMax` and adds truncated streams to `cut`. The
+ * files are open in append mode, so later output is written at the new end.
  */
 export function boundOutput(directory: string, bytesMax: number, cut: Set<string>): void {
   for (const stream of streams) {
-    // An earlier node may have cut the stream. Its last line must not be cut again.
-    const most = bytesMax + (cut.has(stream) ? 0 : noteBytesMax)
-    // Nearly all are short, and their size shows that.
-    if (sizeOf(join(directory, '.gridnode', stream)) <= most) continue
+    // A previous daemon process may have truncated the stream. Its notice must be preserved.
+    const limit = bytesMax + (cut.has(stream) ? 0 : noteBytesMax)
+    // Most streams are short, so check the size before opening the file.
+    if (sizeOf(join(directory, '.gridnode', stream)) <= limit) continue
     withOutput(directory, stream, (file) => {
-      if (fstatSync(file).size <= most) return
+      if (fstatSync(file).size <= limit) return
       ftruncateSync(file, bytesMax)
       cut.add(stream)
     })
@@ -115,17 +119,18 @@ function sizeOf(path: string): number {
   }
 }
 
-/** Adds a last line to each cut stream when the task has ended, once. */
+/** Appends a notice to each truncated stream. Called once, after the task has finished. */
 export function markCutOutput(directory: string, bytesMax: number, cut: Set<string>): void {
-  const words = `\n[output beyond ${bytesMax} bytes was dropped]\n`
+  const notice = `\n[output beyond ${bytesMax} bytes was dropped]\n`
   for (const stream of cut) {
-    withOutput(directory, stream, (file) => writeSync(file, words))
+    withOutput(directory, stream, (file) => writeSync(file, notice))
   }
 }
 
 /**
- * The task may have put anything in the place of the file, and we may be root. So no link is
- * followed, and only a plain file without another name is changed.
+ * Opens an output file safely. The task may have replaced it with anything, and the daemon may run
+ * as root, so symbolic links are not followed and only a regular file with a single link is
+ * modified.
  */
 function withOutput(directory: string, stream: string, work: (file: number) => void): void {
   const { O_APPEND, O_DIRECTORY, O_NOFOLLOW, O_NONBLOCK, O_RDONLY, O_WRONLY } = constants
@@ -144,6 +149,6 @@ function withOutput(directory: string, stream: string, work: (file: number) => v
       closeSync(own)
     }
   } catch {
-    // The task has removed the file or its directory, so there is nothing to cut.
+    // The task has removed the file or its directory, so there is nothing to truncate.
   }
 }

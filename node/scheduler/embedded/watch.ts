@@ -1,6 +1,6 @@
-// Notices the end of tasks that an earlier node has started, whose supervisors are not our
-// children. Watches the directory of their records, and also checks each process now and then,
-// because the watch may miss something.
+// Detects the exit of tasks that a previous daemon process started, whose supervisors are not child
+// processes. Watches the record directory, and also polls each task because the watch may miss
+// events.
 
 import { watch, type FSWatcher } from 'node:fs'
 import { join } from 'node:path'
@@ -14,7 +14,7 @@ export interface AdoptedWatch {
 
 const rescanMs = 2_000
 
-/** Calls `onChange` with the path of a task's records when they should be read. */
+/** Calls `onChange` with the path of a task's records whenever they should be reread. */
 export function adoptedWatch(directory: string, onChange: (base: string) => void): AdoptedWatch {
   const bases = new Set<string>()
   let watcher: FSWatcher | undefined
@@ -35,7 +35,7 @@ export function adoptedWatch(directory: string, onChange: (base: string) => void
         const base = join(directory, name.slice(0, -'.end'.length))
         if (bases.has(base)) onChange(base)
       })
-      // The machine may have too many watches, for example. Then only the regular check is left.
+      // The watch can fail, for example at the system's watch limit. Polling then takes over.
       watcher.on('error', () => watcher?.close())
     } catch {
       watcher = undefined

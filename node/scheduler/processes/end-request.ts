@@ -1,27 +1,26 @@
-// Asks the processes of a task to end, by SIGTERM, so that they can save their data.
+// Terminates the processes of a task gracefully with SIGTERM, so that they can save their data.
 //
-// A program that catches the signal is asked at once. Any other program would only die of it, and
-// might take the first one with it. Such programs are the shell of a script, whose end is the end
-// of the task, and `tee`, without which a program dies at its next output. They are asked when the
-// programs beside and below them have ended. Until then, a process that waits for these is stopped,
-// so that it does not go on with its next command.
+// A program that handles the signal receives it immediately. Any other program would simply die and
+// might take a program that is saving down with it: the shell of a script, whose exit ends the
+// task, or `tee`, whose writer dies on its next output. These receive the signal after their
+// siblings and descendants have exited. Until then, a process that waits for them is stopped, so
+// that it does not run its next command.
 //
-// Invariant: each process is asked once. A shell would begin its handler again inside the first
-// one.
+// Invariant: each process is signaled once, because a shell would reenter its trap handler.
 
 import { readFileSync } from 'node:fs'
 import { sendSignal } from './process-table.ts'
 import { membersOf, type Member } from './task-processes.ts'
 
 export interface Choice {
-  readonly ask: readonly number[]
-  /** Processes to stop: they wait for others that have been asked. */
+  /** Processes to send SIGTERM to. */ readonly ask: readonly number[]
+  /** Processes to stop, because they wait for processes that were signaled. */
   readonly stop: readonly number[]
-  /** Processes to leave running: they work with others that have been asked. */
+  /** Processes to keep running, because they cooperate with processes that were signaled. */
   readonly leave: readonly number[]
 }
 
-/** Even a shell with a trap waits for the command that it runs. */
+/** A shell waits for its current command even if it has a trap. */
 const shells: ReadonlySet<string> = new Set([
   'ash',
   'bash',
@@ -36,13 +35,17 @@ const shells: ReadonlySet<string> = new Set([
   'zsh',
 ])
 /**
- * A signal can get lost while a process replaces its program. After this time it is asked again.
+ * A signal can be lost while a process calls exec. For this long, a process whose command line has
+ * changed is signaled again.
  */
-const becomingMs = 3_000
+const execWindowMs = 3_000
 
-/** Chooses among the processes of a task. Each comes after its parent. */
+/**
+ * Decides which processes of a task to signal, stop or keep running. In `members`, each process
+ * must follow its parent.
+ */
 export function chooseToAsk(members: readonly Member[]): Choice {
-  /** For each process, the number of programs with a handler at and below it. */
+  /** For each process, the number of programs with a handler in its subtree. */
   const saving = new Map<number, number>()
   const savers = new Set<number>()
   let all = 0
@@ -71,49 +74,49 @@ export function chooseToAsk(members: readonly Member[]): Choice {
 }
 
 /**
- * Called again and again until the task has ended.
+ * Called repeatedly until the task has finished.
  *
- * @returns whether something has changed, so that the next call should come soon
+ * @returns whether anything changed, in which case the next call should follow soon
  */
 export type EndRequest = (supervisor: number, base: string, nowMs: number) => boolean
 
 export function openEndRequest(): EndRequest {
-  /** The program that each process ran when it was asked. */
-  const asked = new Map<number, string>()
-  /** Processes that were started by those that had been asked, perhaps to save data. */
+  /** Command line of each process at the time that it was signaled. */
+  const signaled = new Map<number, string>()
+  /** Descendants that signaled processes started afterward, possibly to save data. */
   const helpers = new Set<number>()
   const seen = new Set<number>()
   let waiting = new Set<number>()
-  /** Another process is to be asked at the next call. */
+  /** Another process must be signaled on the next call. */
   let isDue = false
-  let beganMs: number | undefined
+  let firstSignalMs: number | undefined
   return (supervisor, base, nowMs) => {
-    const isLate = beganMs !== undefined && nowMs - beganMs > becomingMs
+    const isLate = firstSignalMs !== undefined && nowMs - firstSignalMs > execWindowMs
     if (isLate && waiting.size === 0 && !isDue) return false
     const members = parentsFirst(membersOf(supervisor, base))
     for (const { pid, parent } of members) {
-      if (!seen.has(pid) && (asked.has(parent) || helpers.has(parent))) helpers.add(pid)
+      if (!seen.has(pid) && (signaled.has(parent) || helpers.has(parent))) helpers.add(pid)
       seen.add(pid)
     }
     const { ask, stop, leave } = chooseToAsk(members.filter(({ pid }) => !helpers.has(pid)))
     for (const pid of stop) sendSignal(pid, 'SIGSTOP')
     // The task may be suspended.
     for (const pid of leave) sendSignal(pid, 'SIGCONT')
-    // A process that worked with an ended program may end by itself, as `tee` does.
+    // A process that cooperated with an exited program may exit on its own, as `tee` does.
     isDue = ask.some((pid) => waiting.has(pid))
     waiting = new Set([...stop, ...leave])
     if (isDue) return true
-    let hasAsked = false
+    let hasSignaled = false
     for (const pid of ask) {
       const command = commandOf(pid)
-      if (asked.has(pid) && (isLate || asked.get(pid) === command)) continue
-      asked.set(pid, command)
+      if (signaled.has(pid) && (isLate || signaled.get(pid) === command)) continue
+      signaled.set(pid, command)
       sendSignal(pid, 'SIGTERM')
       sendSignal(pid, 'SIGCONT')
-      hasAsked = true
+      hasSignaled = true
     }
-    if (hasAsked) beganMs ??= nowMs
-    return hasAsked
+    if (hasSignaled) firstSignalMs ??= nowMs
+    return hasSignaled
   }
 }
 

@@ -1,9 +1,9 @@
-// Runs child processes for the whole program. `run` starts a command and reads its whole output.
-// starter.ts does the same by a small process of its own.
+// Runs child processes for the entire program. `run` starts a command and collects its complete
+// output. starter.ts does the same through a small helper process.
 //
-// Invariants: there is no shell on our side; argv goes to the kernel as it is. Every run has a time
-// limit and an output limit. A run that passes a limit is ended with its whole process group before
-// the promise settles.
+// Invariants: no shell is involved; argv is passed to the kernel unchanged. Every run has a timeout
+// and an output limit. If a run exceeds either, its entire process group is terminated before the
+// promise settles.
 
 import { spawn, type ChildProcess } from 'node:child_process'
 import { constants } from 'node:os'
@@ -13,33 +13,33 @@ import { SchedulerFailure } from '../driver.ts'
 export interface RunOptions {
   readonly timeoutMs: number
   readonly signal?: AbortSignal | undefined
-  /** The command's standard input; empty when left out. */
+  /** Standard input. Default: empty. */
   readonly input?: string
-  /** The whole environment; ours when left out. */
+  /** Complete environment. Default: that of this process. */
   readonly env?: Readonly<Record<string, string>>
   readonly cwd?: string
-  /** For each stream; 16 MiB when left out. */
+  /** Limit per stream. Default: 16 MiB. */
   readonly outputBytesMax?: number
-  /** Gets its process id, which is also that of its group. */
+  /** Called with the process ID, which is also the process group ID. */
   readonly onStarted?: (pid: number) => void
 }
 
 export interface RunResult {
-  /** 128 + signal when a signal ended it. */
+  /** 128 + the signal number if the command was killed. */
   readonly code: number
   readonly stdout: string
   readonly stderr: string
 }
 
 export const outputBytesMaxDefault = 16 * 1024 * 1024
-/** The time between SIGTERM and SIGKILL for a command. */
+/** Delay between SIGTERM and SIGKILL for a command. */
 const graceMs = 1_000
 
 /**
- * Runs `argv` and resolves with its output, whatever its exit code.
+ * Runs `argv` and resolves with its output, regardless of the exit code.
  *
- * @throws SchedulerFailure `missing` (no such program, or it cannot be started), `timeout`,
- * `aborted`, `malformed` (more output than allowed)
+ * @throws SchedulerFailure `missing` (the program does not exist or cannot be started), `timeout`,
+ * `aborted`, `malformed` (output limit exceeded)
  */
 export async function run(argv: readonly string[], options: RunOptions): Promise<RunResult> {
   const [program = '', ...rest] = argv
@@ -47,7 +47,7 @@ export async function run(argv: readonly string[], options: RunOptions): Promise
     throw new SchedulerFailure('aborted', `${program} was not started`, options.signal.reason)
   }
   return await new Promise<RunResult>((resolve, reject) => {
-    // A process group of its own, so that Ctrl-C at the node's terminal does not interrupt a
+    // Use a separate process group, so that Ctrl-C at the daemon's terminal does not interrupt a
     // submission.
     const child = spawn(program, rest, {
       detached: true,
@@ -71,16 +71,16 @@ export async function run(argv: readonly string[], options: RunOptions): Promise
       })
     }
     const timer = clock.after(options.timeoutMs, () =>
-      end(new SchedulerFailure('timeout', `${program} gave no answer in ${options.timeoutMs} ms`)),
+      end(new SchedulerFailure('timeout', `${program} timed out after ${options.timeoutMs} ms`)),
     )
     const abort = (): void =>
-      end(new SchedulerFailure('aborted', `${program} was stopped`, options.signal?.reason))
+      end(new SchedulerFailure('aborted', `${program} was aborted`, options.signal?.reason))
     options.signal?.addEventListener('abort', abort, { once: true })
-    const tooMuch = (): void =>
-      end(new SchedulerFailure('malformed', `${program} printed over ${outputBytesMax} bytes`))
-    const stdout = collect(child.stdout, outputBytesMax, tooMuch)
-    const stderr = collect(child.stderr, outputBytesMax, tooMuch)
-    // A command may end without reading its input. Its exit code has the result.
+    const onOverflow = (): void =>
+      end(new SchedulerFailure('malformed', `output of ${program} exceeds ${outputBytesMax} bytes`))
+    const stdout = collect(child.stdout, outputBytesMax, onOverflow)
+    const stderr = collect(child.stderr, outputBytesMax, onOverflow)
+    // A command may exit without reading its input. Its exit code reports the result.
     child.stdin.on('error', () => {})
     child.stdin.end(options.input ?? '')
 
@@ -91,8 +91,8 @@ export async function run(argv: readonly string[], options: RunOptions): Promise
     }
     child.on('error', (cause) => {
       settle()
-      const words = `cannot start ${program}: ${cause.message}; is it installed and in the PATH?`
-      reject(failure ?? new SchedulerFailure('missing', words, cause))
+      const message = `cannot start ${program}: ${cause.message}; is it installed and in the PATH?`
+      reject(failure ?? new SchedulerFailure('missing', message, cause))
     })
     child.on('close', (code, signal) => {
       settle()
@@ -102,30 +102,36 @@ export async function run(argv: readonly string[], options: RunOptions): Promise
   })
 }
 
-/** Adds the command's messages to a timeout: they may say what it waited for. */
+/**
+ * Appends the command's stderr to a timeout error, because it may show what the command was waiting
+ * for.
+ */
 function withOutput(failure: SchedulerFailure, stderr: string): SchedulerFailure {
-  const said = stderr.trim().slice(-500)
-  if (failure.code !== 'timeout' || said === '') return failure
-  return new SchedulerFailure('timeout', `${failure.message}; it said: ${said}`)
+  const tail = stderr.trim().slice(-500)
+  if (failure.code !== 'timeout' || tail === '') return failure
+  return new SchedulerFailure('timeout', `${failure.message}; stderr: ${tail}`)
 }
 
 export interface Piped {
   write(bytes: Uint8Array): void
-  /** How much of the input it has not read yet. */
+  /** Returns the number of input bytes that the process has not read yet. */
   unreadBytes(): number
   closeInput(): void
-  /** Stops or continues reading its output. */
+  /** `pause` and `resume` apply flow control to the output. */
   pause(): void
   resume(): void
-  /** Kills its whole process group. */
+  /** Kills the entire process group. */
   kill(): void
-  /** Sends SIGTERM first: srun cancels its step then, and leaves it running after SIGKILL. */
+  /**
+   * Sends SIGTERM before SIGKILL. srun cancels its step on SIGTERM, but leaves it running after
+   * SIGKILL.
+   */
   terminate(): void
 }
 
 /**
- * Starts `argv` and passes its output on as it comes. Both streams are one, unless `onError` is
- * given.
+ * Starts `argv` and streams its output. Standard output and error are merged unless `onError` is
+ * set.
  */
 export function spawnPiped(
   argv: readonly string[],
@@ -133,9 +139,9 @@ export function spawnPiped(
     readonly env: Readonly<Record<string, string>>
     readonly cwd: string
     readonly onOutput: (bytes: Uint8Array) => void
-    /** Gets standard error separately. */
+    /** Receives standard error separately. */
     readonly onError?: (bytes: Uint8Array) => void
-    /** Called once; with 127 if it could not be started. */
+    /** Called once. The code is 127 if the program could not be started. */
     readonly onExit: (code: number) => void
   },
 ): Piped {
@@ -167,7 +173,7 @@ export function spawnPiped(
       const group = child.pid
       if (over || group === undefined) return
       killGroup(child, 'SIGTERM')
-      // The leader may have ended by then, and the rest of its group not.
+      // The group leader may exit before the rest of its group.
       clock.after(graceMs, () => void signalGroup(group, 'SIGKILL'))
     },
   }
@@ -176,13 +182,13 @@ export function spawnPiped(
 function collect(
   stream: NodeJS.ReadableStream,
   bytesMax: number,
-  tooMuch: () => void,
+  onOverflow: () => void,
 ): () => string {
   const chunks: Buffer[] = []
   let bytes = 0
   stream.on('data', (chunk: Buffer) => {
     bytes += chunk.length
-    if (bytes > bytesMax) tooMuch()
+    if (bytes > bytesMax) onOverflow()
     else chunks.push(chunk)
   })
   return () => Buffer.concat(chunks).toString('utf8')
@@ -193,7 +199,7 @@ function killGroup(child: ChildProcess, signal: NodeJS.Signals): void {
   if (!signalGroup(child.pid, signal)) child.kill(signal)
 }
 
-/** False when there is no such group. */
+/** Sends a signal to a process group. Returns false if the group does not exist. */
 export function signalGroup(group: number, signal: NodeJS.Signals): boolean {
   try {
     return process.kill(-group, signal)

@@ -1,11 +1,10 @@
-// Ends tasks of the embedded executor: at their walltime, when they are cancelled, or when they use
-// too much memory. Asks their processes to end (end-request.ts), and kills them after the grace
-// time. Runs in the process that starts supervisors (starter-process.ts), which goes on without a
-// node.
+// Terminates tasks of the embedded executor when their walltime expires, when they are cancelled,
+// or when they exceed their memory limit. Sends SIGTERM (end-request.ts), and SIGKILL after the
+// grace period. Runs in the starter (starter-process.ts), which keeps running without the daemon.
 //
-// Invariants: the file `<base>.halt` has the reason before the first signal is sent, and the
-// supervisor copies it into the end record. The supervisor gets no signal, because it has to record
-// how the task ended. A second halt of the same task changes nothing.
+// Invariants: the reason is written to `<base>.halt` before the first signal is sent, and the
+// supervisor copies it to the end record. The supervisor is never terminated, because it must
+// record the task's outcome. Halting a task is idempotent.
 
 import { existsSync, renameSync, writeFileSync } from 'node:fs'
 import { clock, type Timer } from '../../system/clock.ts'
@@ -16,26 +15,27 @@ import { processesOf } from './task-processes.ts'
 import { readStart } from './task-records.ts'
 
 export interface Limits {
-  /** The path of the task's records. */
+  /** Base path of the task's records. */
   readonly base: string
   readonly walltimeMs: number
-  /** The time between SIGTERM and SIGKILL. */
+  /** Delay between SIGTERM and SIGKILL. */
   readonly graceMs: number
 }
 
 export type HaltReason = Exclude<EndedHow, 'exited' | 'stopped' | 'lost'>
 
-/** The longest time that one timer can wait. */
+/** Maximum delay of a single timer. */
 const timerMsMax = 2 ** 31 - 1
-const lookMsMin = 20
-const lookMsMax = 1_000
+const pollMsMin = 20
+const pollMsMax = 1_000
 
-/** When each task will be killed, by the path of its records. */
+/** SIGKILL deadline of each task that is being halted, keyed by the base path of its records. */
 const halting = new Map<string, { killMs: number }>()
 
 /**
- * Ends a task at its walltime. The caller stops the timer when the task has ended. On a busy
- * machine, a supervisor may take its order later than that. `isClaimed` says that it has taken it.
+ * Terminates a task when its walltime expires. The caller stops the timer when the task finishes.
+ * On a busy machine, a supervisor may claim the task only after that time, so the timer waits for
+ * the start record unless `isClaimed` is set.
  */
 export function keepWalltime(limits: Limits, isClaimed = false): Timer {
   const dueMs = clock.monotonicMs() + limits.walltimeMs
@@ -46,61 +46,62 @@ export function keepWalltime(limits: Limits, isClaimed = false): Timer {
     if (isDue && (isClaimed || readStart(limits.base).kind !== 'absent')) {
       return void halt(limits, 'walltime')
     }
-    timer = clock.after(isDue ? lookMsMax : Math.min(leftMs, timerMsMax), wait)
+    timer = clock.after(isDue ? pollMsMax : Math.min(leftMs, timerMsMax), wait)
   }
   wait()
   return { stop: () => timer?.stop() }
 }
 
-/**
- * Continues for a task that began under an earlier starter, which may have been ending it already.
- */
+/** Resumes enforcement for a task of a previous starter, which may already have been halting it. */
 export function resume(limits: Limits): void {
   if (existsSync(`${limits.base}.halt`)) void halt(limits, 'cancelled')
   else keepWalltime(limits, true)
 }
 
-/** Resolves when the task has ended, or when an earlier call is ending it. */
+/**
+ * Terminates a task and resolves when it has finished. Resolves immediately if an earlier call is
+ * already halting it.
+ */
 export async function halt(
   { base, graceMs }: Pick<Limits, 'base' | 'graceMs'>,
   reason: HaltReason,
 ): Promise<void> {
-  const beganMs = clock.monotonicMs()
-  const killMs = beganMs + (reason === 'memory' ? 0 : graceMs)
+  const startMs = clock.monotonicMs()
+  const killMs = startMs + (reason === 'memory' ? 0 : graceMs)
   const earlier = halting.get(base)
   if (earlier) {
     earlier.killMs = Math.min(earlier.killMs, killMs)
     return
   }
-  const order = { killMs }
-  halting.set(base, order)
-  let isNoted = false
+  const deadline = { killMs }
+  halting.set(base, deadline)
+  let isRecorded = false
   const request = openEndRequest()
-  for (let lookMs = lookMsMin; !isOver(base); lookMs = Math.min(lookMsMax, lookMs * 1.5)) {
+  for (let pollMs = pollMsMin; !isOver(base); pollMs = Math.min(pollMsMax, pollMs * 1.5)) {
     const nowMs = clock.monotonicMs()
     const pid = supervisorOf(base)
-    isNoted ||= noteHalt(base, reason)
-    if (pid !== undefined && nowMs >= order.killMs) {
+    isRecorded ||= noteHalt(base, reason)
+    if (pid !== undefined && nowMs >= deadline.killMs) {
       const all = processesOf(pid, base)
-      // All are stopped first, so that none starts another process, or goes on after the end of one
-      // that it waited for.
+      // Stop all processes first, so that none can fork, or continue after a process that it waited
+      // for is killed.
       for (const one of all) sendSignal(one, 'SIGSTOP')
       for (const one of all) sendSignal(one, 'SIGKILL')
       // The task may have stopped its supervisor.
       sendSignal(pid, 'SIGCONT')
     } else if (pid !== undefined && request(pid, base, nowMs)) {
-      lookMs = lookMsMin
+      pollMs = pollMsMin
     }
-    const graceLeftMs = order.killMs - nowMs
-    await clock.sleep(graceLeftMs > 0 ? Math.min(lookMs, graceLeftMs) : lookMs)
+    const graceLeftMs = deadline.killMs - nowMs
+    await clock.sleep(graceLeftMs > 0 ? Math.min(pollMs, graceLeftMs) : pollMs)
   }
   halting.delete(base)
 }
 
 /**
- * Writes the reason in one step; the first one counts. A node does so before it asks for the halt,
- * so that a later process finds the reason and ends the task. False when the disk is full. The task
- * is ended all the same.
+ * Writes the halt reason atomically; the first reason wins. The daemon calls this before it
+ * requests the halt, so that a later process finds the reason and terminates the task. Returns
+ * false if the disk is full, in which case the task is still terminated.
  */
 export function noteHalt(base: string, reason: HaltReason): boolean {
   try {
@@ -120,7 +121,7 @@ function isOver(base: string): boolean {
   return start.kind === 'started' && !isAlive(start.pid, start.born)
 }
 
-/** Undefined while the supervisor is just writing the start record. */
+/** Returns the supervisor's process ID, or undefined while it is still writing the start record. */
 function supervisorOf(base: string): number | undefined {
   const start = readStart(base)
   return start.kind === 'started' ? start.pid : undefined

@@ -1,14 +1,14 @@
-// Limits memory exactly, by the kernel's control groups (cgroups(7)), version 1 or 2. The node
-// makes a group for each task before it starts, and the supervisor's child joins it. Version 2 also
-// limits the number of processes there.
+// Enforces exact memory limits with cgroups(7), version 1 or 2. The daemon creates a cgroup for
+// each task before it starts, and the supervisor's child joins it. Version 2 also limits the number
+// of processes.
 //
-// Groups are made only in a tree that was delegated to the node: it has been started in a group
-// named `gridnode-node`, and may divide the group above. systemd does that with
-// `DelegateSubgroup=gridnode-node`. Any other tree is left alone.
+// Cgroups are created only in a subtree that is delegated to the daemon: the daemon must run in a
+// cgroup named `gridnode-node` and be allowed to subdivide its parent. systemd sets this up with
+// `DelegateSubgroup=gridnode-node`. No other hierarchy is modified.
 //
-// Invariants: a group is removed with its task, and all that is left in it is ended. Groups of an
-// earlier node are removed at the start. A task of another account cannot leave its group, because
-// it may not write there.
+// Invariants: a cgroup is removed with its task, and its remaining processes are killed. Cgroups of
+// a previous daemon process are removed at startup. A task that runs as another account cannot
+// leave its cgroup, because it has no write access.
 
 import { mkdirSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join, relative } from 'node:path'
@@ -17,26 +17,27 @@ import { codeOf } from '../../system/failure.ts'
 import { sendSignal } from './process-table.ts'
 
 export interface MemoryGroups {
-  /** The directory of the tasks' groups, which have the names of their records. */
+  /** Parent directory of the task cgroups, which are named after the task records. */
   readonly directory: string
   /**
-   * The file of a group in which the line `oom_kill` counts processes that were killed for its
-   * memory.
+   * Cgroup file whose `oom_kill` line counts the processes killed for exceeding the memory limit.
    */
   readonly events: string
-  /** Whether the groups limit processes, too. */
+  /** Whether the cgroups also limit the number of processes. */
   readonly countsProcesses: boolean
-  /** Does nothing where there can be no group. Then the task's memory is checked instead. */
+  /** Creates a cgroup. Does nothing if that fails; the task's memory is then sampled instead. */
   add(name: string, memoryBytes: number): void
   /**
-   * 'killed' when the kernel has killed processes of the group; undefined when there is no group.
+   * Returns 'killed' if the kernel has killed processes in the cgroup, or undefined if the cgroup
+   * does not exist.
    */
   look(name: string): 'within' | 'killed' | undefined
   /**
-   * Ends the processes that are left in it. Returns the peak of its memory, if the kernel has one.
+   * Removes a cgroup and kills its remaining processes. Returns its peak memory usage, if the
+   * kernel reports it.
    */
   remove(name: string): number | undefined
-  /** Removes the groups of an earlier node, except these. */
+  /** Removes the cgroups of a previous daemon process, except `names`. */
   keep(names: ReadonlySet<string>): void
 }
 
@@ -57,20 +58,21 @@ const versions: Readonly<Record<'one' | 'two', Version>> = {
   two: { limit: 'memory.max', peak: 'memory.peak', events: 'memory.events' },
 }
 
-/** Killed processes need a moment until their group counts as empty. */
+/** A cgroup becomes empty only shortly after its processes are killed. */
 const retryMs = 100
 const retriesMax = 100
 
 /**
- * Undefined when no tree was delegated to us, or its memory cannot be limited.
+ * Returns undefined if no cgroup subtree is delegated to the daemon or its memory cannot be
+ * limited.
  *
- * @param processesMax of a task, with their threads; no limit when undefined
+ * @param processesMax limit on a task's processes and threads; unlimited if undefined
  */
 export function openMemoryGroups(processesMax?: number): MemoryGroups | undefined {
   const found = findTree()
   if (!found) return undefined
   const { directory, version } = found
-  const divide = (controller: string): boolean => {
+  const enableController = (controller: string): boolean => {
     try {
       writeFileSync(join(directory, 'cgroup.subtree_control'), `+${controller}`)
       return true
@@ -79,9 +81,9 @@ export function openMemoryGroups(processesMax?: number): MemoryGroups | undefine
     }
   }
   const isTwo = version === versions.two
-  // Version 2 needs this, and refuses it where processes are beside the groups.
-  if (isTwo && !divide('memory')) return undefined
-  const counts = isTwo && processesMax !== undefined && divide('pids')
+  // Version 2 requires this, and rejects it if the parent cgroup itself contains processes.
+  if (isTwo && !enableController('memory')) return undefined
+  const counts = isTwo && processesMax !== undefined && enableController('pids')
   const groups = memoryGroups(directory, version, counts ? processesMax : undefined)
   const probe = 'gridnode-probe'
   groups.add(probe, 2 ** 30)
@@ -90,11 +92,11 @@ export function openMemoryGroups(processesMax?: number): MemoryGroups | undefine
   return works ? groups : undefined
 }
 
-/** The group above ours, if ours has the agreed name. */
+/** Returns the parent of the daemon's cgroup, if that cgroup has the expected name. */
 function findTree(): { directory: string; version: Version } | undefined {
   const mounts = readFileSync('/proc/self/mountinfo', 'utf8').split('\n')
   for (const line of readFileSync('/proc/self/cgroup', 'utf8').split('\n')) {
-    // A line is HIERARCHY:CONTROLLERS:PATH; that of version 2 is `0::PATH`.
+    // Each line is HIERARCHY:CONTROLLERS:PATH, or `0::PATH` for version 2.
     const [, controllers, path] = /^\d+:([^:]*):(.*)$/.exec(line) ?? []
     const isTwo = controllers === ''
     if (path === undefined || basename(path) !== ownGroupName) continue
@@ -102,12 +104,12 @@ function findTree(): { directory: string; version: Version } | undefined {
     for (const mount of mounts) {
       const [, , , root = '', point = ''] = mount.split(' ')
       const [, type, , options = ''] = /- (\S+) (\S+) (\S+)$/.exec(mount) ?? []
-      const fits = isTwo
+      const matches = isTwo
         ? type === 'cgroup2'
         : type === 'cgroup' && options.split(',').includes('memory')
-      const way = relative(root, dirname(path))
-      if (!fits || way.startsWith('..')) continue
-      return { directory: join(point, way), version: isTwo ? versions.two : versions.one }
+      const subpath = relative(root, dirname(path))
+      if (!matches || subpath.startsWith('..')) continue
+      return { directory: join(point, subpath), version: isTwo ? versions.two : versions.one }
     }
   }
   return undefined
@@ -155,10 +157,10 @@ function memoryGroups(
       return /^oom_kill [1-9]/m.test(text) ? 'killed' : 'within'
     },
     remove(name) {
-      const [most, now = ''] = [read(name, peak), read(name, 'memory.stat')]
+      const [peakText, now = ''] = [read(name, peak), read(name, 'memory.stat')]
       empty(name)
       const files = /^(?:total_cache|file) (\d+)$/m.exec(now)?.[1] ?? '0'
-      return most === undefined ? undefined : peakOfTask(Number(most), Number(files))
+      return peakText === undefined ? undefined : peakOfTask(Number(peakText), Number(files))
     },
     keep(names) {
       for (const entry of readdirSync(directory, { withFileTypes: true })) {
@@ -170,10 +172,10 @@ function memoryGroups(
 }
 
 /**
- * The peak without the files that the kernel kept in memory for the group. Undefined if these were
- * most of it: then it does not show what the task used.
+ * Returns a task's peak memory usage. Returns undefined if the page cache accounts for most of the
+ * cgroup's peak, which then does not reflect the task's usage.
  *
- * @param fileBytes at the end of the task
+ * @param fileBytes size of the page cache when the task finished
  */
 export function peakOfTask(peakBytes: number, fileBytes: number): number | undefined {
   return 2 * fileBytes > peakBytes ? undefined : peakBytes

@@ -1,9 +1,9 @@
-// Chooses the node's own variables that commands and tasks need. All others, secrets included, stay
-// with the node.
+// Selects the daemon's environment variables that commands and tasks inherit. No others are passed
+// on, which protects secrets.
 
 const variables = ['PATH', 'HOME', 'USER', 'LOGNAME', 'SHELL', 'LANG', 'TZ'] as const
 
-/** @param more further names */
+/** @param more additional variable names */
 export function ownEnvironment(...more: readonly string[]): Record<string, string> {
   const environment: Record<string, string> = {}
   for (const name of [...variables, ...more]) {

@@ -1,5 +1,5 @@
-// Reads the processes of this machine from Linux' /proc (proc(5)). A process is identified by its
-// id and its start time in clock ticks after boot, so that a reused id is never taken for it.
+// Reads the local process table from /proc (proc(5)). A process is identified by its ID and its
+// start time in clock ticks since boot, so that a reused ID is never mistaken for it.
 
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 
@@ -7,18 +7,15 @@ export interface ProcessInfo {
   readonly pid: number
   readonly parent: number
   readonly session: number
-  /** Start time, in ticks after boot. */
+  /** Start time, in clock ticks since boot. */
   readonly born: number
   readonly residentBytes: number
 }
 
-/** Linux' page size on the platforms we run on (x86-64; arm64 as distributions configure it). */
+/** Linux page size on the supported platforms (x86-64, and arm64 as distributions configure it). */
 const pageBytes = 4096
 
-/**
- * The process `pid`; undefined when there is none, or when it has ended and only waits to be
- * reaped.
- */
+/** Returns the process `pid`, or undefined if it does not exist or is a zombie. */
 export function readProcess(pid: number): ProcessInfo | undefined {
   let text: string
   try {
@@ -26,8 +23,8 @@ export function readProcess(pid: number): ProcessInfo | undefined {
   } catch {
     return undefined
   }
-  // The command's name is in parentheses and may contain anything, so the fields are counted after
-  // the last one.
+  // The command name is in parentheses and may contain any character, so count fields from the last
+  // closing parenthesis.
   const fields = text.slice(text.lastIndexOf(')') + 2).split(' ')
   if (fields[0] === 'Z' || fields[0] === 'X') return undefined
   return {
@@ -43,7 +40,7 @@ export function isAlive(pid: number, born: number): boolean {
   return readProcess(pid)?.born === born
 }
 
-/** All processes of `sessions`, by session. */
+/** Returns all processes of `sessions`, grouped by session. */
 export function readSessions(sessions: ReadonlySet<number>): Map<number, ProcessInfo[]> {
   const found = new Map<number, ProcessInfo[]>()
   for (const pid of processIds()) {
@@ -56,11 +53,11 @@ export function readSessions(sessions: ReadonlySet<number>): Map<number, Process
   return found
 }
 
-/** The last child of `root` and its descendants, also those in sessions of their own. */
+/** Returns the last child of `root` and its descendants, including those in their own sessions. */
 export function readDescendants(root: number): number[] {
   const all = processIds().flatMap((pid) => readProcess(pid) ?? [])
   const children = Map.groupBy(all, ({ parent }) => parent)
-  // A process that has lost its parent still has its session.
+  // An orphaned process still has its session ID.
   const left = [
     root,
     ...sinceLastChild(
@@ -78,16 +75,16 @@ export function readDescendants(root: number): number[] {
   return [...found]
 }
 
-/** The members of a session that are no older than the last child of its leader. */
+/** Returns the members of a session that are no older than the last child of its leader. */
 export function sinceLastChild(leader: number, members: readonly ProcessInfo[]): ProcessInfo[] {
   const children = members.filter(({ parent }) => parent === leader)
-  const begun = Math.max(0, ...children.map(({ born }) => born))
-  return members.filter(({ pid, born }) => pid !== leader && born >= begun)
+  const childStart = Math.max(0, ...children.map(({ born }) => born))
+  return members.filter(({ pid, born }) => pid !== leader && born >= childStart)
 }
 
 /**
- * The memory of these processes together, with shared pages counted once. This is slower than the
- * sum of `residentBytes`, which counts them for each process.
+ * Returns the total memory of these processes, counting shared pages once. This is slower than
+ * summing `residentBytes`, which counts them once per process.
  */
 export function proportionalBytes(processes: readonly ProcessInfo[]): number {
   let bytes = 0
@@ -96,31 +93,31 @@ export function proportionalBytes(processes: readonly ProcessInfo[]): number {
       const rollup = readFileSync(`/proc/${pid}/smaps_rollup`, 'latin1')
       bytes += Number(/^Pss:\s+(\d+) kB/m.exec(rollup)?.[1] ?? residentBytes / 1024) * 1024
     } catch {
-      // It has ended in the meantime, and uses no memory.
+      // The process has exited and uses no memory.
     }
   }
   return bytes
 }
 
-/** A process that has this file open, if there is one. */
+/** Returns a process that has this file open, if any. */
 export function findByOpenFile(path: string): ProcessInfo | undefined {
-  const wanted = statSync(path, { throwIfNoEntry: false })
-  for (const pid of wanted ? processIds() : []) {
+  const target = statSync(path, { throwIfNoEntry: false })
+  for (const pid of target ? processIds() : []) {
     try {
       for (const handle of readdirSync(`/proc/${pid}/fd`)) {
         const open = statSync(`/proc/${pid}/fd/${handle}`, { throwIfNoEntry: false })
-        if (open?.ino === wanted?.ino && open?.dev === wanted?.dev) return readProcess(pid)
+        if (open?.ino === target?.ino && open?.dev === target?.dev) return readProcess(pid)
       }
     } catch {
-      // It has ended in the meantime, or belongs to another user.
+      // The process has exited or belongs to another user.
     }
   }
   return undefined
 }
 
 /**
- * Kills what is left of a session whose leader has ended. While members live, the kernel gives the
- * session's id to no new process. `leaderBorn` leaves out a session that began later.
+ * Kills the remaining processes of a session whose leader has exited. The kernel does not reuse the
+ * session ID while the session has members. Processes older than `leaderBorn` are skipped.
  */
 export function killSession(session: number, leaderBorn: number): void {
   if (readProcess(session)) return
@@ -129,7 +126,7 @@ export function killSession(session: number, leaderBorn: number): void {
   }
 }
 
-/** False when there is no such process. */
+/** Sends a signal. Returns false if the process does not exist. */
 export function sendSignal(pid: number, signal: NodeJS.Signals): boolean {
   try {
     process.kill(pid, signal)
@@ -139,7 +136,7 @@ export function sendSignal(pid: number, signal: NodeJS.Signals): boolean {
   }
 }
 
-/** Changes with every restart of the machine (random(4)). */
+/** Returns the boot ID, which changes on every reboot (random(4)). */
 export function bootId(): string {
   return readFileSync('/proc/sys/kernel/random/boot_id', 'latin1').trim()
 }

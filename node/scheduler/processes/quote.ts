@@ -1,4 +1,4 @@
-/** Quotes any text as one word of a POSIX shell. */
+/** Quotes a string as a single POSIX shell word. */
 export function quote(word: string): string {
   return /^[\w./:=@%+-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`
 }

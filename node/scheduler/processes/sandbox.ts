@@ -1,15 +1,15 @@
-// Makes the arguments that run a task of the embedded executor in a sandbox, by bubblewrap (bwrap),
-// and under another account, by setpriv.
+// Builds the arguments that run a task of the embedded executor in a bubblewrap (bwrap) sandbox
+// and, with setpriv, as another account.
 //
-// In the sandbox a task sees: the system, read-only; its own directory, writable, also under a
-// second path if asked for; a `/tmp` of its own on the disk, removed with the directory. It sees no
-// home directories, nothing of the node, and no directory or process of other tasks. With the view
-// `system` it sees no other file system either, and so no backup of the keys. It has no
-// capabilities and gets no new ones. A task that stays root sees none of the system's sockets. The
-// network is open, unless it is switched off.
+// A sandboxed task sees the system read-only; its own directory, writable and optionally at a
+// second path; and a private on-disk `/tmp` that is removed with that directory. It cannot see home
+// directories, the daemon's files, or the directories and processes of other tasks. The `system`
+// view also hides all other file systems, and with them any key backups. The task has no
+// capabilities and cannot gain any. A task that runs as root cannot see the system's sockets.
+// Network access is allowed unless it is disabled.
 //
-// Only options of bubblewrap 0.4.0 are used. It creates directories with mode 0755. It ignores the
-// SIGTERM that asks a task to end (signal-shield.ts).
+// Only options of bubblewrap 0.4.0 are used. bubblewrap creates directories with mode 0755, and
+// ignores the SIGTERM that is sent to a task (signal-shield.ts).
 
 import { accessSync, constants, existsSync, lstatSync, readdirSync, readlinkSync } from 'node:fs'
 import { dirname, join, normalize, relative, sep } from 'node:path'
@@ -20,18 +20,18 @@ import { ignoringArguments, nothingRestores, restoringArguments } from './signal
 import { accountArguments } from './switch-account.ts'
 
 export interface SandboxOptions {
-  /** Directories that are hidden from a task, such as the node's own. */
+  /** Directories to hide from tasks, such as the daemon's data directory. */
   readonly hide: readonly string[]
-  /** Paths below those that it may read all the same. */
+  /** Paths below hidden directories that tasks can still read. */
   readonly show: readonly string[]
-  /** `system`: only the operating system, installed software and `show`. Default `all`. */
+  /** `system` exposes only the operating system, installed software and `show`. Default: `all`. */
   readonly view?: 'system' | 'all'
-  /** Further directories to hide, which may change while the daemon runs. */
+  /** Additional directories to hide, which may change while the daemon runs. */
   readonly hideNow?: () => readonly string[]
   readonly network: boolean
-  /** Arguments before a task's command, such as limits that count for its sandbox alone. */
+  /** Command prefix, for example to set limits that apply only inside the sandbox. */
   readonly before?: readonly string[]
-  /** Arguments before a task's command that restore SIGTERM. `openSandbox` sets them. */
+  /** Command prefix that restores the default SIGTERM action. Set by `openSandbox`. */
   readonly restore?: readonly string[]
 }
 
@@ -43,14 +43,14 @@ export interface Sandboxed {
 
 const hiddenAlways = ['/home', '/root', '/var/tmp']
 /**
- * Even without capabilities, a process of root is trusted by the services behind these sockets. The
- * service manager would start anything for it. The sockets for host names stay.
+ * The services behind these sockets trust a root process even without capabilities; the service
+ * manager would start any program for it. Name resolution files remain visible.
  */
 const hiddenFromRoot = '/run'
 const shownToRoot = ['stub-resolv.conf', 'resolv.conf']
   .map((name) => `/run/systemd/resolve/${name}`)
   .concat('/run/NetworkManager/resolv.conf', '/run/resolvconf')
-/** No task runs in these. The sandbox has its own content there. */
+/** A task directory cannot be mounted in these, because the sandbox has its own content there. */
 const systemDirectories = [
   '/bin',
   '/boot',
@@ -66,7 +66,7 @@ const systemDirectories = [
   '/sys',
   '/usr',
 ]
-/** The view `system` also has the usual roots of installed software. */
+/** The `system` view also includes the common installation roots of software. */
 const systemView = [
   ...systemDirectories,
   '/opt',
@@ -82,7 +82,7 @@ const systemView = [
   '/gnu',
   '/snap',
 ]
-/** What programs read of /var: user lookups, font and TeX caches, package databases. */
+/** Parts of /var that programs read: user lookups, font and TeX caches, package databases. */
 const systemState = [
   'lib/sss/pipes',
   'lib/sss/mc',
@@ -95,78 +95,80 @@ const systemState = [
   'lib/ca-certificates',
   'cache/fontconfig',
 ].map((path) => `/var/${path}`)
-/** So many entries are shown where a directory is replaced by a copy with one more entry. */
+/** Maximum number of entries that are exposed when a directory is replaced by a copy. */
 const entriesMax = 1_024
 
-/** The part of the task's directory that it sees as /tmp. */
+/** Subdirectory of the task directory that is mounted as /tmp. */
 export const temporaryName = join('.gridnode', 'tmp')
 
 const shielded = ['TERM']
 
 export interface OpenedSandbox {
   readonly sandbox?: SandboxOptions
-  /** With `auto`: why bubblewrap does not work although it is installed. */
+  /** With `auto`: the reason why bubblewrap does not work although it is installed. */
   readonly fault?: string
 }
 
 /**
- * Opens the sandbox if the config asks for one; with `auto`, if it works here.
+ * Sets up the sandbox if it is configured. With `auto`, it is used only if it works.
  *
- * @throws SchedulerFailure `missing`: it does not work
+ * @throws SchedulerFailure `missing` if a required sandbox does not work
  */
 export async function openSandbox(
-  wanted: ({ readonly kind: 'auto' | 'bubblewrap' } & SandboxOptions) | undefined,
+  config: ({ readonly kind: 'auto' | 'bubblewrap' } & SandboxOptions) | undefined,
 ): Promise<OpenedSandbox> {
-  if (!wanted) return {}
-  const isInstalled = (await faultOf(['sh', '-c', 'command -v bwrap'])) === undefined
-  const opened = isInstalled ? await probe(wanted) : {}
-  if (opened.sandbox || wanted.kind === 'auto') return opened
+  if (!config) return {}
+  const isInstalled = (await commandError(['sh', '-c', 'command -v bwrap'])) === undefined
+  const opened = isInstalled ? await probe(config) : {}
+  if (opened.sandbox || config.kind === 'auto') return opened
   throw new SchedulerFailure(
     'missing',
-    `the sandbox does not work: ${opened.fault ?? 'bwrap is not in the PATH'}; ` +
-      'install bubblewrap, or set scheduler.sandbox = "none"',
+    `cannot use the sandbox: ${opened.fault ?? 'bwrap is not in the PATH'}; install ` +
+      'bubblewrap, or set scheduler.sandbox = "none"',
   )
 }
 
-/** Runs a command in the sandbox with the options that a task gets. */
+/** Tests the sandbox by running a command with the same options as a task. */
 async function probe(options: SandboxOptions): Promise<OpenedSandbox> {
-  const empty = [...bubblewrapArguments(options, {}), ...firstWords]
-  const fault = await faultOf([...empty, 'true'])
+  const empty = [...bubblewrapArguments(options, {}), ...initArguments]
+  const fault = await commandError([...empty, 'true'])
   if (fault !== undefined) return { fault }
   for (const restore of restoringArguments(shielded)) {
-    const works = (await faultOf([...empty, ...restore, 'true'])) === undefined
+    const works = (await commandError([...empty, ...restore, 'true'])) === undefined
     if (works) return { sandbox: { ...options, restore } }
   }
   return { fault: nothingRestores }
 }
 
-async function faultOf(argv: readonly string[]): Promise<string | undefined> {
+async function commandError(argv: readonly string[]): Promise<string | undefined> {
   try {
     const { code, stderr } = await run(argv, { timeoutMs: 10_000 })
-    return code === 0 ? undefined : `bwrap ended with ${code}: ${stderr.trim().slice(0, 200)}`
+    return code === 0 ? undefined : `bwrap exited with code ${code}: ${stderr.trim().slice(0, 200)}`
   } catch (error) {
     return messageOf(error)
   }
 }
 
-/** Why a task cannot see its directory under that path; undefined when it can. */
+/**
+ * Returns the reason why a task directory cannot be mounted at this path, or undefined if it can.
+ */
 export function seenAtFault(seenAt: string): string | undefined {
   const path = normalize(seenAt)
   const top = `/${path.split('/')[1] ?? ''}`
   if (path === '/' || systemDirectories.includes(top)) {
-    return `expected a working directory, got ${seenAt}, which is the system's`
+    return `invalid working directory ${seenAt}: it is a system directory`
   }
   return undefined
 }
 
-/** The name of the first process of a sandbox, which does not belong to the task. */
+/** Name of the sandbox's init process, which is not part of the task. */
 export const firstProcess = 'gridnode-first'
 
 /**
- * Waits for the command. Nothing waits for bubblewrap's own first process, so the processor time of
- * the task would be lost with it. Messages of the shell about a signal are dropped.
+ * Init process that waits for the command. No process waits for bubblewrap's own init, so the
+ * task's CPU time would be lost with it. Shell messages about signals are discarded.
  */
-const firstWords = [
+const initArguments = [
   '--as-pid-1',
   '--',
   'sh',
@@ -175,13 +177,15 @@ const firstWords = [
   firstProcess,
 ]
 
-/** The arguments before a task's command. */
+/** Returns the argument prefix that runs a task's command in the sandbox. */
 export function sandboxArguments(options: SandboxOptions, task: Sandboxed): string[] {
-  const keep = task.account ? ['--cap-add', 'CAP_SETUID', '--cap-add', 'CAP_SETGID'] : []
+  const retainedCapabilities = task.account
+    ? ['--cap-add', 'CAP_SETUID', '--cap-add', 'CAP_SETGID']
+    : []
   return [
     ...bubblewrapArguments(options, task),
-    ...keep,
-    ...firstWords,
+    ...retainedCapabilities,
+    ...initArguments,
     ...accountArguments(task.account),
     ...(options.before ?? []),
     ...(options.restore ?? []),
@@ -189,8 +193,9 @@ export function sandboxArguments(options: SandboxOptions, task: Sandboxed): stri
 }
 
 /**
- * Enters the directory and opens the streams of a task with the rights of its account. Others may
- * not be able to enter it, and the task may have put links in the place of the streams.
+ * Returns the prefix that changes to the task directory and opens its streams with the privileges
+ * of the task's account. Other users may not have access to the directory, and the task may have
+ * replaced the streams with symbolic links.
  */
 export function streamArguments({ account, directory, seenAt }: Sandboxed): string[] {
   if (!account) return []
@@ -200,11 +205,11 @@ export function streamArguments({ account, directory, seenAt }: Sandboxed): stri
 
 function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>): string[] {
   const { directory, seenAt } = task
-  // Directories in /tmp, or in another hidden directory, are hidden with it.
+  // Directories below /tmp or another hidden directory are hidden along with it.
   const isRoot = process.getuid?.() === 0 && !task.account
   const fromRoot = isRoot ? [hiddenFromRoot] : []
   const isSystem = options.view === 'system'
-  // Links at the top, such as /home to /usr/home, reveal nothing by themselves.
+  // Top-level symbolic links, such as /home to /usr/home, reveal nothing by themselves.
   const foreign = !isSystem
     ? []
     : readdirSync('/', { withFileTypes: true })
@@ -221,7 +226,7 @@ function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>):
     ]),
   ].filter((path) => existsSync(path))
   const shown = [...(isSystem ? systemState : []), ...options.show]
-  // What `show` reveals may contain the data directory or a backup.
+  // A path in `show` may contain the data directory or a backup.
   const covered = all.filter(
     (path) =>
       !foreign.includes(path) &&
@@ -229,13 +234,13 @@ function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>):
       shown.some((one) => isBelow(path, one)),
   )
   const hidden = all.filter((path) => !['/tmp', ...all].some((other) => isBelow(path, other)))
-  const places =
+  const mountPoints =
     directory === undefined ? [] : [directory, ...(seenAt === undefined ? [] : [normalize(seenAt)])]
   const empty = ['/tmp', ...hidden]
-  const closed = [...hidden, ...places].flatMap((path) =>
-    empty.some((one) => isBelow(path, one)) ? [] : (closedOnWay(path) ?? []),
+  const closed = [...hidden, ...mountPoints].flatMap((path) =>
+    empty.some((one) => isBelow(path, one)) ? [] : (unreadableAncestor(path) ?? []),
   )
-  const missing = places.flatMap((path) => baseToRebuild(path, empty) ?? [])
+  const missing = mountPoints.flatMap((path) => baseToRebuild(path, empty) ?? [])
   const rebuilt = [...new Set([...closed, ...missing])].sort((a, b) => a.length - b.length)
   const roots = ['/', ...empty, ...rebuilt, ...covered]
   return [
@@ -252,22 +257,22 @@ function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>):
     '/dev',
     '--proc',
     '/proc',
-    // Before the hidden paths, because it would show them.
+    // These must precede the hidden paths, which they would otherwise expose.
     ...rebuilt.flatMap((path) => ['--tmpfs', path, ...entriesOf(path)]),
     ...hidden.flatMap((path) => ['--tmpfs', path]),
     ...(foreign.includes('/var') ? ['--dir', '/var/tmp', '--symlink', '/run', '/var/run'] : []),
     ...readable(isRoot ? shownToRoot : []),
     ...shown
       .filter((path) => !inTmp(path) && existsSync(path))
-      .flatMap((path) => [...wayTo(path, roots), ...readable([path])]),
+      .flatMap((path) => [...parentArguments(path, roots), ...readable([path])]),
     ...(directory === undefined
       ? ['--tmpfs', '/tmp']
       : ['--bind', join(directory, temporaryName), '/tmp']),
-    // After the task's own /tmp, which would cover them.
+    // These must follow the task's own /tmp, which would otherwise cover them.
     ...readable(options.show.filter(inTmp)),
     ...covered.flatMap((path) => ['--tmpfs', path]),
     ...readable(shown.filter((one) => covered.some((path) => isBelow(one, path)))),
-    ...places.flatMap((path) => [...wayTo(path, roots), '--bind', directory!, path]),
+    ...mountPoints.flatMap((path) => [...parentArguments(path, roots), '--bind', directory!, path]),
     ...(directory === undefined || task.account ? [] : ['--chdir', seenAt ?? directory]),
     '--setenv',
     'HOME',
@@ -287,9 +292,9 @@ function inTmp(path: string): boolean {
 }
 
 /**
- * The directory that must be replaced by a copy so that `path` can be made. bubblewrap can make
- * directories only in its own. So if `path` does not exist, this is the lowest existing directory
- * above it.
+ * Returns the directory that must be replaced by a copy so that `path` can be created. bubblewrap
+ * can create directories only in its own file systems, so for a nonexistent `path` this is its
+ * nearest existing ancestor.
  */
 function baseToRebuild(path: string, empty: readonly string[]): string | undefined {
   if (empty.some((one) => isBelow(path, one)) || existsSync(path)) return undefined
@@ -299,10 +304,11 @@ function baseToRebuild(path: string, empty: readonly string[]): string | undefin
 }
 
 /**
- * The first directory on the way to `path` that may be entered but not read. Since 0.12 bubblewrap
- * cannot go through it, so it is replaced by one that holds only what the sandbox needs.
+ * Returns the first ancestor of `path` that is searchable but not readable. Since 0.12, bubblewrap
+ * cannot traverse it, so it is replaced by a directory with only the entries that the sandbox
+ * needs.
  */
-function closedOnWay(path: string): string | undefined {
+function unreadableAncestor(path: string): string | undefined {
   let here = '/'
   for (const name of relative('/', dirname(path)).split(sep)) {
     here = join(here, name)
@@ -321,8 +327,10 @@ function isReadable(directory: string): boolean {
   }
 }
 
-/** Makes the directories on the way, open to every account. */
-function wayTo(path: string, roots: readonly string[]): string[] {
+/**
+ * Returns the arguments that create the parent directories of `path`, accessible to all accounts.
+ */
+function parentArguments(path: string, roots: readonly string[]): string[] {
   const root = roots.filter((one) => isBelow(path, one)).sort((a, b) => b.length - a.length)[0]
   if (root === undefined) return []
   const args: string[] = []
@@ -335,8 +343,8 @@ function wayTo(path: string, roots: readonly string[]): string[] {
 }
 
 function isBelow(path: string, directory: string): boolean {
-  const way = relative(directory, path)
-  return way !== '' && way !== '..' && !way.startsWith(`..${sep}`)
+  const subpath = relative(directory, path)
+  return subpath !== '' && subpath !== '..' && !subpath.startsWith(`..${sep}`)
 }
 
 function entriesOf(directory: string, except: readonly string[] = []): string[] {

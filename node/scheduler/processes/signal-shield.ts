@@ -1,20 +1,20 @@
-// Protects bubblewrap from the signals that are meant for the command in it. bubblewrap would die
-// of them and kill the command. So it starts with these signals ignored, and a program inside
-// restores their default action.
+// Shields bubblewrap from signals that are intended for the command inside it. Such a signal would
+// terminate bubblewrap and kill the command. bubblewrap therefore starts with these signals
+// ignored, and a program inside the sandbox restores their default action.
 //
-// No shell can restore a signal that was ignored when it started. env(1) can since coreutils 8.31.
-// Older systems use their own Python, which RHEL 8 always has.
+// A shell cannot restore a signal that was ignored when it started. env(1) can, since coreutils
+// 8.31. Older systems use the system Python, which is always present on RHEL 8.
 
-/** The arguments before a command that starts with these signals ignored. */
+/** Returns the argument prefix that starts a command with these signals ignored. */
 export function ignoringArguments(signals: readonly string[]): string[] {
   return ['sh', '-c', `trap '' ${signals.join(' ')}; exec "$@"`, 'gridnode-shield']
 }
 
 /**
- * Python ignores PIPE and XFSZ, and may set LC_CTYPE. The command gets neither change, because its
- * environment is read from /proc.
+ * Python ignores PIPE and XFSZ, and may set LC_CTYPE. The command inherits neither change: the
+ * signals are reset, and its environment is read from /proc.
  */
-const restoring = `import os, signal, sys
+const restoreProgram = `import os, signal, sys
 for name in sys.argv[1].split(",") + ["PIPE", "XFSZ"]:
     signal.signal(getattr(signal, "SIG" + name), signal.SIG_DFL)
 pairs = open("/proc/self/environ", "rb").read().split(b"\\0")
@@ -24,7 +24,10 @@ except OSError as error:
     sys.stderr.write("%s: %s\\n" % (sys.argv[2], error.strerror))
     sys.exit(127 if error.errno == 2 else 126)`
 
-/** Alternative arguments before a command that restore the signals. Use the first that works. */
+/**
+ * Returns alternative argument prefixes that restore the signals. The caller uses the first that
+ * works.
+ */
 export function restoringArguments(signals: readonly string[]): string[][] {
   const names = signals.join(',')
   return [
@@ -34,10 +37,10 @@ export function restoringArguments(signals: readonly string[]): string[][] {
       '-I',
       '-S',
       '-c',
-      restoring,
+      restoreProgram,
       names,
     ]),
   ]
 }
 
-export const nothingRestores = 'neither env of coreutils 8.31 nor Python 3 is installed'
+export const nothingRestores = 'neither env from coreutils 8.31 or later nor Python 3 is installed'

@@ -1,13 +1,14 @@
-// Starts processes for a node, and reports how they end. This is a process of its own because it is
-// small: to start a process, the kernel copies the memory map. That takes a large process
-// milliseconds, in which it can do nothing else, and this one a fraction of one.
+// Implements the starter, a helper process that spawns processes for the daemon and reports their
+// exit. Spawning copies the parent's memory map, which blocks a large process for milliseconds but
+// this small process for only a fraction of that.
 //
-// A supervisor gets its next task from here at once, because the node has offered it before. This
-// process keeps the limits of tasks. It ends what they leave running before it reports their end.
+// A supervisor receives its next task from the starter immediately, because the daemon offers tasks
+// in advance. The starter enforces task limits, and kills a task's remaining processes before it
+// reports the exit.
 //
-// Invariants: processes that are started to go on outlive this one. Supervisors and commands end
-// before it, a command at its time limit at the latest. Without the node no new work is given out,
-// and when no command and no supervisor runs any more, this process ends.
+// Invariants: processes that are meant to keep running outlive the starter. Supervisors and
+// commands exit before it, commands at their timeout at the latest. Without the daemon, the starter
+// assigns no new work, and exits when no command or supervisor is running.
 
 import { spawn, type ChildProcess } from 'node:child_process'
 import { clock, type Timer } from '../../system/clock.ts'
@@ -18,52 +19,57 @@ import type { StartNews, StartOrder } from './starter.ts'
 import { openSweeper } from './task-processes.ts'
 import { recordKilled } from './task-records.ts'
 
-type Order<Kind extends StartOrder['kind']> = Extract<StartOrder, { kind: Kind }>
-type Work = Order<'start' | 'offer'>
+type Request<Kind extends StartOrder['kind']> = Extract<StartOrder, { kind: Kind }>
+type Work = Request<'start' | 'offer'>
 
 interface Supervisor {
   begin(work: Work): void
-  /** Ends a supervisor that has no task. */
+  /** Terminates an idle supervisor. */
   end(): void
 }
 
 const running = new Map<number, AbortController>()
 let busy = 0
 const sweeper = openSweeper()
-let untold: StartNews[] = []
+let unsent: StartNews[] = []
 
-/** For each pool the offers that nobody has taken, by the ids of their orders, in order. */
+/** Unclaimed offers of each pool, keyed by request ID, in arrival order. */
 const pools = new Map<string, Map<number, Work>>()
 
-let supervisors: Order<'prepare'> | undefined
+let supervisors: Request<'prepare'> | undefined
 const ready = new Set<Supervisor>()
 let filling: Timer | undefined
-/** Idle supervisors are started when no order has come for so long, so that they delay nothing. */
+/**
+ * Idle supervisors are started only after this long without a request, so that they cause no delay.
+ */
 const quietMs = 300
-/** The pause after an idle supervisor has ended by itself. Others may do the same. */
-const endedMs = 5_000
+/**
+ * Delay before replacing an idle supervisor that exited on its own, because its replacement may do
+ * the same.
+ */
+const respawnDelayMs = 5_000
 
-function obey(order: StartOrder): void {
-  switch (order.kind) {
+function handleRequest(request: StartOrder): void {
+  switch (request.kind) {
     case 'prepare':
-      supervisors = order
+      supervisors = request
       return fillSoon()
     case 'start':
-      return start(order)
+      return start(request)
     case 'run':
-      return void answer(order)
+      return void runCommand(request)
     case 'abort':
-      return running.get(order.id)?.abort()
+      return running.get(request.id)?.abort()
     case 'offer':
-      return offer(order)
+      return offer(request)
     case 'withdraw':
-      return withdraw(order.id)
+      return withdraw(request.id)
     case 'keep':
-      return resume(order)
+      return resume(request)
     case 'halt':
-      return void halt(order, order.reason)
+      return void halt(request, request.reason)
     default:
-      return order satisfies never
+      return request satisfies never
   }
 }
 
@@ -71,7 +77,7 @@ function start(work: Work): void {
   const [first] = ready
   const supervisor = first ?? openSupervisor()
   if (supervisor) supervisor.begin(work)
-  else tell({ id: work.id, kind: 'failed' })
+  else report({ id: work.id, kind: 'failed' })
   fillSoon()
 }
 
@@ -82,7 +88,7 @@ function fillSoon(delayMs = quietMs): void {
     const supervisor = openSupervisor()
     if (!supervisor) return
     ready.add(supervisor)
-    // One at a time, because an order that has come in the meantime goes first.
+    // Start one at a time, so that a request that arrives in between takes priority.
     fillSoon(0)
   })
 }
@@ -91,31 +97,31 @@ function openSupervisor(): Supervisor | undefined {
   const child = supervisors && spawnDetached(supervisors)
   const pid = child?.pid
   if (!child || pid === undefined) return undefined
-  // A write to a process that has just been killed may fail. Its end is reported anyway.
+  // A write to a process that was just killed may fail. Its exit is reported regardless.
   child.stdin?.on('error', () => {})
   child.stdin?.write(supervisors!.program)
   let mark = 0
   let current: { work: Work; sinceMs: number; timer: Timer } | undefined
-  const go = (work: Work | undefined): void => {
+  const assign = (work: Work | undefined): void => {
     busy += (work ? 1 : 0) - (current ? 1 : 0)
     current?.timer.stop()
     current = work && { work, sinceMs: clock.monotonicMs(), timer: keepWalltime(work.limits) }
     if (!work) return
     child.stdin?.write(work.input)
-    // The task before may have stopped it.
+    // The previous task may have stopped the supervisor.
     child.kill('SIGCONT')
-    tell({ id: work.id, kind: 'started', pid })
+    report({ id: work.id, kind: 'started', pid })
   }
   const supervisor: Supervisor = {
     begin(work) {
       ready.delete(supervisor)
       mark = sweeper.mark()
-      go(work)
+      assign(work)
     },
     end: () => child.stdin?.end(),
   }
   child.on('exit', (code, signal) => {
-    if (ready.delete(supervisor)) fillSoon(endedMs)
+    if (ready.delete(supervisor)) fillSoon(respawnDelayMs)
     if (current) {
       const {
         work: {
@@ -126,26 +132,27 @@ function openSupervisor(): Supervisor | undefined {
       } = current
       const durationMs = clock.monotonicMs() - sinceMs
       if (signal !== null) recordKilled(base, pid, { exitCode: exitCode(code, signal), durationMs })
-      tell({ id, kind: 'ended', code, signal })
+      report({ id, kind: 'ended', code, signal })
     }
-    go(undefined)
-    leave()
+    assign(undefined)
+    exitIfIdle()
   })
   child.stdout?.on('data', () => {
     if (!current) return
     const { id, pool } = current.work
     mark = sweeper.sweep(pid, mark)
     const next = take(pool)
-    // In this order: otherwise its slot would seem free to the node for a moment.
-    go(next)
-    tell({ id, kind: 'ended', code: 0, signal: null })
-    // A task may have changed it, for example its priority. The next job gets another supervisor.
+    // Start the next task first. Otherwise the daemon would briefly see the slot as free.
+    assign(next)
+    report({ id, kind: 'ended', code: 0, signal: null })
+    // A task may have modified the supervisor, for example its priority, so the next job gets a new
+    // supervisor.
     if (!next) supervisor.end()
   })
   return supervisor
 }
 
-function spawnDetached({ argv, env, cwd }: Order<'prepare'>): ChildProcess | undefined {
+function spawnDetached({ argv, env, cwd }: Request<'prepare'>): ChildProcess | undefined {
   const [program = '', ...rest] = argv
   try {
     const child = spawn(program, rest, {
@@ -177,7 +184,7 @@ function take(pool: string): Work | undefined {
 
 function withdraw(id: number): void {
   for (const pool of pools.keys()) {
-    if (remove(pool, id)) tell({ id, kind: 'withdrawn' })
+    if (remove(pool, id)) report({ id, kind: 'withdrawn' })
   }
 }
 
@@ -188,44 +195,44 @@ function remove(pool: string, id: number): boolean {
   return was
 }
 
-async function answer({ id, argv, ...limits }: Order<'run'>): Promise<void> {
+async function runCommand({ id, argv, ...limits }: Request<'run'>): Promise<void> {
   const caller = new AbortController()
   running.set(id, caller)
-  // At once, so that the node can end the command if this process fails.
+  // Report immediately, so that the daemon can kill the command if the starter fails.
   const onStarted = (pid: number): void => send([{ id, kind: 'started', pid }])
   try {
     const result = await run(argv, { ...limits, signal: caller.signal, onStarted })
-    tell({ id, kind: 'answer', result })
+    report({ id, kind: 'answer', result })
   } catch (cause) {
     const code = cause instanceof SchedulerFailure ? cause.code : 'missing'
-    tell({ id, kind: 'noAnswer', code, words: String((cause as Error).message) })
+    report({ id, kind: 'noAnswer', code, words: String((cause as Error).message) })
   }
   running.delete(id)
-  leave()
+  exitIfIdle()
 }
 
-function leave(): void {
+function exitIfIdle(): void {
   if (!process.connected && running.size === 0 && busy === 0) process.exit()
 }
 
-/** Reports at once what happened at once: to wake the node costs more than to read the message. */
-function tell(news: StartNews): void {
-  if (untold.push(news) > 1) return
+/** Batches the events of one tick, because waking the daemon costs more than parsing a message. */
+function report(event: StartNews): void {
+  if (unsent.push(event) > 1) return
   clock.after(0, () => {
-    send(untold)
-    untold = []
+    send(unsent)
+    unsent = []
   })
 }
 
-function send(news: readonly StartNews[]): void {
-  // The node may have ended in the meantime.
-  if (process.connected) process.send?.(news, undefined, undefined, () => {})
+function send(events: readonly StartNews[]): void {
+  // The daemon may have exited in the meantime.
+  if (process.connected) process.send?.(events, undefined, undefined, () => {})
 }
 
-process.on('message', obey)
+process.on('message', handleRequest)
 process.on('disconnect', () => {
   pools.clear()
   for (const supervisor of ready) supervisor.end()
   ready.clear()
-  leave()
+  exitIfIdle()
 })

@@ -1,7 +1,7 @@
-// Starts processes that outlive the node, and runs commands as exec.ts does, by a small process of
-// its own (starter-process.ts, which says why).
+// Client of the starter, a small helper process that starts processes which outlive the daemon and
+// runs commands as exec.ts does. See starter-process.ts for the rationale.
 //
-// Invariant: a caller that waits for an answer always gets one, also when that process fails.
+// Invariant: a caller that waits for a result always receives one, even if the starter fails.
 
 import { fork, type ChildProcess } from 'node:child_process'
 import { clock } from '../../system/clock.ts'
@@ -10,9 +10,9 @@ import { exitCode, outputBytesMaxDefault, signalGroup, type run, type RunResult 
 import type { HaltReason, Limits } from './halt.ts'
 import { ownEnvironment } from './own-environment.ts'
 
-/** The orders to the starter, and its answers; see starter-process.ts. */
+/** Requests to the starter; see starter-process.ts. */
 export type StartOrder =
-  /** The first order, where there are supervisors. */
+  /** Sent first if supervisors are used. */
   | ({ readonly id: number; readonly kind: 'prepare' } & Supervisors)
   | ({ readonly id: number; readonly kind: 'start' | 'offer' } & Work)
   /** Withdraws an offer. */
@@ -24,22 +24,26 @@ export type StartOrder =
       readonly reason: HaltReason
     } & Pick<Limits, 'base' | 'graceMs'>)
   | ({ readonly id: number; readonly kind: 'run' } & Start & RunLimits)
-  /** Ends a run. */
+  /** Aborts a run. */
   | { readonly id: number; readonly kind: 'abort' }
 
 /**
- * Processes that do one piece of work after another. Each reads an order from its standard input,
- * and writes a line when the work is done.
+ * Processes that run work items sequentially. Each reads a request from standard input, and writes
+ * a line when the work is done.
  */
 export interface Supervisors extends Start {
-  /** What each one reads first. */
+  /** Script that each supervisor reads first. */
   readonly program: string
-  /** How many are kept ready, because starting one takes longer than a short task. */
+  /**
+   * Number of idle supervisors to maintain, because starting one takes longer than a short task.
+   */
   readonly ready: number
 }
 
 interface Work {
-  /** A supervisor that has finished work of a pool can go on with an offer to the same pool. */
+  /**
+   * A supervisor that has finished work from a pool can continue with an offer from the same pool.
+   */
   readonly pool: string
   readonly input: string
   readonly limits: Limits
@@ -59,9 +63,9 @@ interface RunLimits {
 
 export type StartNews =
   | { readonly id: number; readonly kind: 'started'; readonly pid: number }
-  /** The system could not start it: it has no free processes or memory. */
+  /** The process could not be started, because the system is out of processes or memory. */
   | { readonly id: number; readonly kind: 'failed' }
-  /** Withdrawn before a process had taken it. */
+  /** The offer was withdrawn before a supervisor claimed it. */
   | { readonly id: number; readonly kind: 'withdrawn' }
   | {
       readonly id: number
@@ -80,59 +84,62 @@ export type StartNews =
 interface Watched {
   readonly onStarted: (pid: number) => void
   /**
-   * Called once, if we still run: with the exit code, or with undefined when the starter has failed
-   * and the end will not be reported.
+   * Called once, unless the daemon exits first. The code is undefined if the starter has failed and
+   * cannot report the exit.
    */
   readonly onExit: (code: number | undefined) => void
 }
 
 export type WatchedWork = Work & Watched
 
-/** An offer. */
+/** Handle of an offer. */
 export interface Handle {
   /**
-   * Resolves when a process has taken the offer, or when none will. Then `onExit` is not called.
+   * Resolves when a supervisor has claimed the offer or none will. In the latter case `onExit` is
+   * not called.
    */
   withdraw(): Promise<void>
 }
 
 export interface Starter {
-  /** Starts the process now, so that the first caller need not wait for it. */
+  /** Launches the starter in advance, so that the first caller does not wait for it. */
   warm(): void
-  /** Runs it by a supervisor, which keeps to the limits and goes on when we end. */
+  /** Runs work under a supervisor, within its limits. It keeps running if the daemon exits. */
   start(work: WatchedWork): void
-  /** Offers it to the next supervisor of the pool that has finished its work. */
+  /** Offers work to the next supervisor of the pool that becomes free. */
   offer(work: WatchedWork): Handle
-  /** Keeps the limits of a task whose supervisor an earlier starter has started. */
+  /** Enforces the limits of a task whose supervisor was started by a previous starter. */
   keep(limits: Limits): void
-  /** Ends a task that has a supervisor, whatever process started that. */
+  /** Terminates a supervised task, regardless of which process started the supervisor. */
   halt(task: Pick<Limits, 'base' | 'graceMs'>, reason: HaltReason): void
   /**
-   * As `run` above. When we end, the command goes on until its own end or its time limit.
+   * Like `run` in exec.ts. If the daemon exits, the command continues until it finishes or times
+   * out.
    *
-   * @throws SchedulerFailure also `unreachable` when the starter and the command have been ended:
-   * then it is not known what the command did
+   * @throws SchedulerFailure also `unreachable` if the starter and the command were terminated, in
+   * which case the command's effect is unknown
    */
   readonly run: typeof run
   /**
-   * Lets go of everything. Started processes go on without a report, and runs end with `aborted`.
+   * Disconnects from the starter. Started processes keep running without being reported, and runs
+   * fail with `aborted`.
    */
   close(): void
 }
 
-interface Asked {
-  hear(news: StartNews): void
-  gone(failure: SchedulerFailure): void
+interface PendingRequest {
+  onEvent(event: StartNews): void
+  onFailure(failure: SchedulerFailure): void
 }
 
-/** How much later than a command's time limit the starter must have reported the end. */
+/** Time after a command's timeout by which the starter must have reported its exit. */
 const starterSlackMs = 10_000
 
 /**
- * Opens the small process that starts others. It is started when it is needed, and again if it
- * ends.
+ * Creates a starter client. The process is launched on demand, and again after it exits.
  *
- * @param before arguments before its own command, such as limits for all that it starts
+ * @param before argument prefix for the starter's own command, for example to set limits for all
+ * its children
  */
 export function openStarter({
   before = [],
@@ -141,7 +148,7 @@ export function openStarter({
   readonly before?: readonly string[]
   readonly supervisors?: Supervisors
 } = {}): Starter {
-  const pending = new Map<number, Asked>()
+  const pending = new Map<number, PendingRequest>()
   let child: ChildProcess | undefined
   let last = 0
   let runs = 0
@@ -149,7 +156,7 @@ export function openStarter({
     child = undefined
     const lost = Array.from(pending.values())
     pending.clear()
-    for (const asked of lost) asked.gone(failure)
+    for (const entry of lost) entry.onFailure(failure)
   }
   const open = (): ChildProcess => {
     const [execPath, ...args] = before
@@ -160,44 +167,46 @@ export function openStarter({
       cwd: '/',
       execPath,
       execArgv,
-      // Without the cache it needs half a second longer, and as much processor time.
+      // Without the compile cache, startup takes an additional half second of CPU time.
       env: ownEnvironment('NODE_COMPILE_CACHE'),
     })
-    const isGone = (): void => {
-      if (child === opened) lose(starterGone('the process that starts commands has ended'))
+    const onStarterExit = (): void => {
+      if (child === opened) lose(starterFailure('the command starter process exited'))
     }
     opened.on('message', (all: readonly StartNews[]) => {
-      for (const news of all) {
-        if (child === opened) pending.get(news.id)?.hear(news)
+      for (const event of all) {
+        if (child === opened) pending.get(event.id)?.onEvent(event)
       }
     })
-    opened.on('error', isGone)
-    opened.on('exit', isGone)
+    opened.on('error', onStarterExit)
+    opened.on('exit', onStarterExit)
     opened.unref()
     if (runs === 0) opened.channel?.unref()
-    if (supervisors) tell(opened, { id: ++last, kind: 'prepare', ...supervisors })
+    if (supervisors) sendTo(opened, { id: ++last, kind: 'prepare', ...supervisors })
     return opened
   }
   const fail = ({ id }: StartOrder, cause: unknown): void =>
-    pending.get(id)?.gone(starterGone('the process that starts commands is deaf', cause))
-  const tell = (to: ChildProcess, order: StartOrder): void => {
-    to.send(order, (error) => {
-      if (error) fail(order, error)
+    pending
+      .get(id)
+      ?.onFailure(starterFailure('cannot send a request to the command starter process', cause))
+  const sendTo = (to: ChildProcess, request: StartOrder): void => {
+    to.send(request, (error) => {
+      if (error) fail(request, error)
     })
   }
-  const send = (order: StartOrder): void => {
+  const send = (request: StartOrder): void => {
     try {
-      tell((child ??= open()), order)
+      sendTo((child ??= open()), request)
     } catch (cause) {
-      queueMicrotask(() => fail(order, cause))
+      queueMicrotask(() => fail(request, cause))
     }
   }
-  const isStuck = (): void => {
+  const onStarterStuck = (): void => {
     const stuck = child
-    lose(starterGone('the process that starts commands is stuck'))
+    lose(starterFailure('the command starter process is not responding'))
     stuck?.kill('SIGKILL')
   }
-  /** A run that waits for its answer keeps our process alive, as a child of our own would. */
+  /** A pending run keeps this process alive, as a direct child process would. */
   const waiting = (by: 1 | -1): void => {
     runs += by
     if (runs > 0) child?.channel?.ref()
@@ -207,7 +216,7 @@ export function openStarter({
     const { pool, input, limits, ...watched } = work
     const id = ++last
     const known = Promise.withResolvers<void>()
-    pending.set(id, startAsked(watched, { known: known.resolve, over: () => pending.delete(id) }))
+    pending.set(id, pendingStart(watched, { known: known.resolve, over: () => pending.delete(id) }))
     send({ id, kind, pool, input, limits })
     return {
       async withdraw() {
@@ -233,11 +242,11 @@ export function openStarter({
       const id = ++last
       const abort = (): void => send({ id, kind: 'abort' })
       signal?.addEventListener('abort', abort, { once: true })
-      const timer = clock.after(timeoutMs + starterSlackMs, isStuck)
+      const timer = clock.after(timeoutMs + starterSlackMs, onStarterStuck)
       waiting(1)
       try {
         return await new Promise<RunResult>((resolve, reject) => {
-          pending.set(id, runAsked(resolve, reject, signal))
+          pending.set(id, pendingRun(resolve, reject, signal))
           const env = options.env ?? definedOf(process.env)
           const outputBytesMax = options.outputBytesMax ?? outputBytesMaxDefault
           send({ id, kind: 'run', argv, env, cwd, timeoutMs, outputBytesMax, input })
@@ -252,24 +261,27 @@ export function openStarter({
     close() {
       const closing = child
       child = undefined
-      for (const [id, asked] of pending) {
+      for (const [id, entry] of pending) {
         pending.delete(id)
-        asked.gone(new SchedulerFailure('aborted', 'no answer is waited for any more'))
+        entry.onFailure(new SchedulerFailure('aborted', 'the command starter was closed'))
       }
       if (closing?.connected) closing.disconnect()
     },
   }
 }
 
-function starterGone(words: string, cause?: unknown): SchedulerFailure {
-  return new SchedulerFailure('unreachable', words, cause)
+function starterFailure(message: string, cause?: unknown): SchedulerFailure {
+  return new SchedulerFailure('unreachable', message, cause)
 }
 
-/** `known`: whether it will run; `over`: no further report will come. */
-function startAsked(
+/**
+ * Creates the handler for a start or offer request. Calls `known` when it is decided whether the
+ * work will run, and `over` after the last event.
+ */
+function pendingStart(
   watched: Watched,
   { known, over }: { known: () => void; over: () => void },
-): Asked {
+): PendingRequest {
   const end = (code: number | undefined): void => {
     known()
     over()
@@ -280,35 +292,35 @@ function startAsked(
     over()
   }
   return {
-    hear(news) {
-      if (news.kind === 'started') {
+    onEvent(event) {
+      if (event.kind === 'started') {
         known()
-        watched.onStarted(news.pid)
-      } else if (news.kind === 'withdrawn') drop()
-      else end(news.kind === 'ended' ? exitCode(news.code, news.signal) : undefined)
+        watched.onStarted(event.pid)
+      } else if (event.kind === 'withdrawn') drop()
+      else end(event.kind === 'ended' ? exitCode(event.code, event.signal) : undefined)
     },
-    // We have let go of it ourselves, so nothing waits for it.
-    gone: ({ code }) => (code === 'aborted' ? drop() : end(undefined)),
+    // The caller closed the starter itself, so it expects no report.
+    onFailure: ({ code }) => (code === 'aborted' ? drop() : end(undefined)),
   }
 }
 
-function runAsked(
+function pendingRun(
   resolve: (result: RunResult) => void,
   reject: (failure: SchedulerFailure) => void,
   signal: AbortSignal | undefined,
-): Asked {
+): PendingRequest {
   let group: number | undefined
   return {
-    hear(news) {
-      if (news.kind === 'started') group = news.pid
-      else if (news.kind === 'answer') resolve(news.result)
-      else if (news.kind === 'noAnswer') {
-        const cause: unknown = news.code === 'aborted' ? signal?.reason : undefined
-        reject(new SchedulerFailure(news.code, news.words, cause))
+    onEvent(event) {
+      if (event.kind === 'started') group = event.pid
+      else if (event.kind === 'answer') resolve(event.result)
+      else if (event.kind === 'noAnswer') {
+        const cause: unknown = event.code === 'aborted' ? signal?.reason : undefined
+        reject(new SchedulerFailure(event.code, event.words, cause))
       }
     },
-    gone(failure) {
-      // No process is left that would keep its limits.
+    onFailure(failure) {
+      // No process remains that would enforce the command's limits.
       if (group !== undefined && failure.code !== 'aborted') signalGroup(group, 'SIGKILL')
       reject(failure)
     },

@@ -1,28 +1,29 @@
-// The embedded executor's supervisor: a small POSIX shell program that outlives the node. It claims
-// a task, runs the command, records how that ended, reports it, and reads the next task of the same
-// kind. Without a node there is no next task. For tasks that are ended early see halt.ts.
+// Defines the embedded executor's supervisor, a small POSIX shell program that outlives the daemon.
+// It claims a task, runs the command, records and reports the outcome, and reads the next task of
+// the same kind, if the daemon is running. See halt.ts for early termination.
 //
-// A task has two records. Their last word shows that they are complete:
-//   <base>.start  `start PID BORN BOOT`, made with O_EXCL: only its maker runs the task, so that
-//                 it runs at most once; then times(1) of earlier tasks
+// A task has two records. The last word of each shows that it is complete:
+//   <base>.start  `start PID BORN BOOT`, then times(1) of earlier tasks; created with O_EXCL, and
+//                 only its creator runs the task, so that the task runs at most once
 //   <base>.end    `end HOW CODE CENTISECONDS`, the output of times(1), `done`
 //
-// For a queued task that was cancelled, the node itself makes a start record: `cancelled`.
-// Durations come from /proc/uptime and times of day from the records' modification times. So a
-// changed clock cannot lengthen a task, and no process is needed to read the time.
+// For a task cancelled while queued, the daemon itself creates the start record `cancelled`.
+// Durations come from /proc/uptime and timestamps from the records' modification times, so a clock
+// change cannot lengthen a task and no process is needed to read the time.
 
 import { findByOpenFile, type ProcessInfo } from './process-table.ts'
 import { quote } from './quote.ts'
 
-// It reads its program and its orders as one script: dash reads a script in blocks, but read(1)
-// asks the system for each byte. The command runs in the foreground, by vfork(2) in dash. A second
-// process between the two would make a short task a third slower. So the command is in the
-// supervisor's own process group, and its signals to the group must not end the supervisor.
+// The supervisor reads its program and its requests as a single script, because dash reads scripts
+// in blocks whereas read(1) makes a system call per byte. The command runs in the foreground,
+// through vfork(2) in dash; an intermediate process would slow down a short task by a third. The
+// command is therefore in the supervisor's process group, and its signals to that group must not
+// terminate the supervisor.
 const program = `
 records=$2 task= up=
 ulimit -c 0
 trap : HUP INT QUIT ALRM TERM USR1 USR2 PIPE
-# With all that its tasks have left; but it may end in the middle of one, for want of processes.
+# Kill leftover processes on exit, unless a failed fork ends the shell in the middle of a task.
 trap '[ -n "$task" ] || kill -s KILL 0' EXIT
 pick_born() { born=\${20}; }
 read -r stat </proc/$$/stat
@@ -30,7 +31,7 @@ pick_born \${stat##*) }
 read -r boot </proc/sys/kernel/random/boot_id
 supervise() {
   base=$records/$tag.$task
-  # Byte by byte, so only where no task has just ended.
+  # Reading is slow (byte by byte), so reuse the end time of the previous task.
   [ -n "$up" ] || read -r up idle </proc/uptime
   set -C
   { echo "start $$ $born $boot"; times; } >"$base.start" || exit 120
@@ -56,7 +57,7 @@ supervise() {
   elapsed=$((\${down%.*}\${down#*.} - \${up%.*}\${up#*.}))
   [ ! -e "$base.halt" ] || read -r how <"$base.halt"
   until { echo "end $how $code $elapsed"; times; echo done; } >"$base.end"; do
-    # A full disk is waited for; records that are gone will be read by nobody.
+    # Retry while the disk is full. If the directory was removed, no record is needed.
     [ -d "$records" ] || exit 121
     sleep 5
     down=
@@ -66,17 +67,17 @@ supervise() {
 }
 `
 
-/** The settings that a supervisor gets with its first task and keeps for the next ones. */
+/** Settings that a supervisor receives with its first task and reuses for subsequent tasks. */
 export interface Settings {
-  /** Below the directory; '' when the command opens its streams itself. */
+  /** Subdirectory for the output streams, or '' if the command opens them itself. */
   readonly streams: '.gridnode' | ''
-  /** The files of the tasks' groups, if there are any; see memory-groups.ts. */
+  /** Location of the task cgroups, if any; see memory-groups.ts. */
   readonly groups: { readonly directory: string; readonly events: string } | undefined
-  /** For the command alone. Their names have letters, digits and _. */
+  /** Set for the command only. Names consist of letters, digits and underscores. */
   readonly variables: Readonly<Record<string, string>>
-  /** Arguments before the command, as the shell reads them. `$directory` is the task's. */
+  /** Command prefix, as shell text. `$directory` is the task directory. */
   readonly wrapper: string
-  /** Its first word is a path, because the shell would take some names for commands of its own. */
+  /** The first element is a path, because the shell would treat some names as builtins. */
   readonly command: readonly string[]
 }
 
@@ -87,10 +88,10 @@ export interface SupervisedTask {
 }
 
 /**
- * The arguments of a supervisor. It reads `supervisorProgram` from its standard input, and then
- * orders.
+ * Returns the argv of a supervisor, which reads `supervisorProgram` and then requests from standard
+ * input.
  *
- * @param records the directory of all tasks' records
+ * @param records directory that contains the records of all tasks
  */
 export function supervisorArgv(records: string): string[] {
   return ['sh', '-s', 'gridnode-task', records]
@@ -98,14 +99,13 @@ export function supervisorArgv(records: string): string[] {
 
 export const supervisorProgram = program
 
-/** The order for a supervisor's first task. */
+/** Builds the request for a supervisor's first task. */
 export function firstTask(settings: Settings, task: SupervisedTask): string {
   const { streams, groups, wrapper, command } = settings
-  // The names of the tranche and the task come separately, so that no variable of the job can
-  // replace them.
+  // The tranche and task IDs are passed separately, so that no job variable can override them.
   const { GRIDNODE_TRANCHE: _tag, GRIDNODE_TASK_ID: _task, ...variables } = settings.variables
   const assigned = Object.entries(variables)
-    .filter(([name]) => !isOfShells(name))
+    .filter(([name]) => !isShellReserved(name))
     .map(([name, value]) => `${name}=${quote(value)}`)
   const argv = [
     'GRIDNODE_TRANCHE=$tag GRIDNODE_TASK_ID=$task',
@@ -124,7 +124,7 @@ export function firstTask(settings: Settings, task: SupervisedTask): string {
   )
 }
 
-/** The order for a further task with the same settings. */
+/** Builds the request for a subsequent task with the same settings. */
 export function nextTask({ tag, taskIndex, directory }: SupervisedTask): string {
   return `${assignments({ tag, task: String(taskIndex), directory })}supervise\n`
 }
@@ -135,17 +135,17 @@ function assignments(variables: Readonly<Record<string, string>>): string {
     .join('')
 }
 
-/** Variables that some shells do not let anybody set, or only to numbers. env(1) sets them. */
-function isOfShells(name: string): boolean {
+/** Matches variables that are read-only or numeric in some shells. They are set through env(1). */
+function isShellReserved(name: string): boolean {
   return /^(BASH.*|EUID|FUNCNAME|GROUPS|OPTIND|PPID|SHELLOPTS|UID)$/.test(name)
 }
 
 function byEnv(variables: Readonly<Record<string, string>>): string[] {
-  const odd = Object.entries(variables).filter(([name]) => isOfShells(name))
-  return odd.length === 0 ? [] : ['/usr/bin/env', ...odd.map((pair) => pair.join('='))]
+  const reserved = Object.entries(variables).filter(([name]) => isShellReserved(name))
+  return reserved.length === 0 ? [] : ['/usr/bin/env', ...reserved.map((pair) => pair.join('='))]
 }
 
-/** The process that is just writing the start record of a task. */
+/** Returns the process that is currently writing a task's start record. */
 export function findClaimer(base: string): ProcessInfo | undefined {
   return findByOpenFile(`${base}.start`)
 }

@@ -1,20 +1,20 @@
 // Builds the arguments that run a command under a job account: setpriv if the daemon is root,
 // otherwise sudo.
 //
-// Invariant: the sudo rule lets the daemon become a job account and nothing else. No command runs
-// as root, and a job account gains no right from the rule.
+// Invariant: the sudo rule allows the daemon to switch to job accounts only. No command runs as
+// root, and a job account gains no privileges from the rule.
 
 import type { LocalAccount } from '../driver.ts'
 import { quote } from './quote.ts'
 
 /**
- * Runs as the job account. The daemon may not signal it, so it watches the process that called sudo
- * and that process's parent, and kills its own process group when either is gone. The umask lets
- * the daemon read the task's files through the account's group.
+ * Runs as the job account. The daemon cannot signal it, so it watches the process that called sudo
+ * and that process's parent, and kills its own process group when either exits. The umask lets the
+ * daemon read the task's files through the account's group.
  */
 const asAccount = [
   'for pid in $1; do ({ trap "" TERM; tail -s 0.2 -f --pid="$pid" /dev/null;',
-  // srun ends its step at SIGTERM. After SIGKILL the step would go on.
+  // srun cancels its step on SIGTERM. After SIGKILL the step would keep running.
   'kill -s TERM 0; kill -0 $$ && sleep 5; kill -s KILL 0; } </dev/null >/dev/null 2>&1 &); done;',
   'export PATH="$2" HOME="$3"; shift 3; umask 027;',
   'unset SUDO_COMMAND SUDO_USER SUDO_UID SUDO_GID SUDO_HOME; exec "$@"',
@@ -29,7 +29,10 @@ export function usesSudo(): boolean {
   return process.getuid?.() !== 0
 }
 
-/** The caller must start the command in a process group of its own. */
+/**
+ * Returns the prefix that switches to the account. The caller must start the command in its own
+ * process group.
+ */
 export function accountArguments(account: LocalAccount | undefined): string[] {
   if (!account) return []
   const { uid, gid, groups, home } = account
@@ -50,7 +53,7 @@ export function sudoArguments(uid: number, home = '/'): string[] {
   return ['/bin/sh', '-c', asDaemon, 'gridnode-sudo', `#${uid}`, home]
 }
 
-/** The content of /etc/sudoers.d/gridnode. */
+/** Returns the contents of /etc/sudoers.d/gridnode. */
 export function sudoersText(daemon: string, accounts: readonly string[]): string {
   return [
     `Runas_Alias GRIDNODE_JOBS = ${accounts.join(', ')}`,

@@ -1,8 +1,8 @@
-// Finds the processes of a task of the embedded executor, below its supervisor, which runs one task
-// after another.
+// Finds the processes of a task of the embedded executor among the descendants of its supervisor,
+// which runs tasks sequentially.
 //
-// Invariant: every process that is found belongs to this task. The supervisor begins another task
-// only after it has written the end record. So that record is looked for last.
+// Invariant: every returned process belongs to the given task. The supervisor starts another task
+// only after writing the end record, so that record is checked last.
 
 import { existsSync, openSync, readFileSync, readlinkSync, readSync } from 'node:fs'
 import { basename } from 'node:path'
@@ -12,34 +12,39 @@ import { firstProcess } from './sandbox.ts'
 export interface Member {
   readonly pid: number
   readonly parent: number
-  /** The name of the file that it runs. */
+  /** File name of the executable. */
   readonly program: string
-  /** Whether it has a handler for SIGTERM. */
+  /** Whether the process has a SIGTERM handler. */
   readonly catches: boolean
 }
 
-/** Programs around a command. If they ended, the command would end with them. */
-const between: ReadonlySet<string> = new Set(['bwrap', 'setpriv', 'env'])
-/** Repeated, because a process may fork while the others are being ended. */
+/** Wrapper programs. Terminating them would also terminate the command. */
+const wrapperPrograms: ReadonlySet<string> = new Set(['bwrap', 'setpriv', 'env'])
+/** Killing is repeated, because a process may fork while the others are being killed. */
 const roundsMax = 8
-/** With more new processes than this, reading the whole table is cheaper than reading each one. */
+/**
+ * Above this number of new processes, scanning the entire table is cheaper than reading each
+ * process.
+ */
 const newProcessesMax = 4_096
 
-/** The processes without the supervisor. `base` is the path of the task's records. */
+/**
+ * Returns the task's processes, excluding the supervisor. `base` is the path of the task's records.
+ */
 export function processesOf(supervisor: number, base: string): number[] {
   const found = readDescendants(supervisor)
   return existsSync(`${base}.end`) ? [] : found
 }
 
-/** The processes that the task itself has started, without the programs around its command. */
+/** Returns the processes that the task itself has started, excluding wrapper programs. */
 export function commandsOf(supervisor: number, base: string): number[] {
   const found = readDescendants(supervisor).filter(
-    (pid) => !between.has(programOf(pid)) && !isFirst(pid),
+    (pid) => !wrapperPrograms.has(programOf(pid)) && !isFirst(pid),
   )
   return existsSync(`${base}.end`) ? [] : found
 }
 
-/** The same, with how each one treats a signal. */
+/** Like `commandsOf`, but includes each process's parent, program and SIGTERM handling. */
 export function membersOf(supervisor: number, base: string): Member[] {
   return commandsOf(supervisor, base).flatMap((pid) => {
     const parent = readProcess(pid)?.parent
@@ -48,19 +53,19 @@ export function membersOf(supervisor: number, base: string): Member[] {
   })
 }
 
-/** Whether it has a handler for SIGTERM: bit 15 of proc(5)'s SigCgt. */
+/** Returns whether the process has a SIGTERM handler: bit 15 of SigCgt in proc(5). */
 function catchesTerm(pid: number): boolean {
   try {
     const status = readFileSync(`/proc/${pid}/status`, 'latin1')
     const caught = /^SigCgt:\s*[0-9a-f]*([0-9a-f]{4})$/m.exec(status)?.[1] ?? '0'
     return (Number.parseInt(caught, 16) & 0x4000) !== 0
   } catch {
-    // It has ended in the meantime.
+    // The process has exited.
     return false
   }
 }
 
-/** Whether it is the first process of a sandbox. */
+/** Returns whether the process is the init process of a sandbox. */
 function isFirst(pid: number): boolean {
   try {
     return readFileSync(`/proc/${pid}/cmdline`, 'latin1').split('\0')[3] === firstProcess
@@ -73,27 +78,27 @@ function programOf(pid: number): string {
   try {
     return basename(readlinkSync(`/proc/${pid}/exe`))
   } catch {
-    // It has ended in the meantime, or belongs to another user and could not be signalled anyway.
+    // The process has exited, or belongs to another user and cannot be signaled anyway.
     return ''
   }
 }
 
-/** Ends what tasks leave running in the sessions of supervisors that go on. */
+/** Kills the processes that tasks leave behind in the sessions of running supervisors. */
 export interface Sweeper {
-  /** A mark for `sweep`, which looks only at processes that were started later. */
+  /** Returns a mark for `sweep`, which examines only processes started after it. */
   mark(): number
-  /** Ends processes in the session of `leader`, but not `leader`. @returns the next mark */
+  /** Kills the processes in the session of `leader`, except the leader. Returns the next mark. */
   sweep(leader: number, since: number): number
 }
 
 /**
- * Looks at each new process once, because a look at all of them after every short task would cost
- * more than the task. The kernel counts process ids up, so only new processes can be left of a
- * task, and no process ever enters another's session.
+ * Creates a sweeper that examines each new process once, because scanning all processes after every
+ * short task would cost more than the task. The kernel assigns increasing process IDs, so only new
+ * processes can be left over from a task, and a process can never join another session.
  */
 export function openSweeper(): Sweeper {
   const sessions = new Map<number, number>()
-  /** The last process id at an earlier look. Newer ones may be counted and not be there yet. */
+  /** Highest process ID at the previous sweep. Newer IDs may be allocated but not yet visible. */
   let settled = 0
   const sessionOf = (pid: number): number => {
     const known = sessions.get(pid)
@@ -122,14 +127,14 @@ export function openSweeper(): Sweeper {
     mark,
     sweep(leader, since) {
       const last = mark()
-      if (hasNew(leader, since, last)) endMembers(leader)
+      if (hasNew(leader, since, last)) killMembers(leader)
       settled = last
       return last
     },
   }
 }
 
-function endMembers(leader: number): void {
+function killMembers(leader: number): void {
   for (let round = 0; round < roundsMax; round++) {
     const members = readSessions(new Set([leader])).get(leader) ?? []
     const left = members.filter(({ pid }) => pid !== leader)

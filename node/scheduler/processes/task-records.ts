@@ -1,6 +1,6 @@
-// Reads and writes the records of how a task ran, `<base>.start` and `<base>.end`. The supervisor
-// writes them (supervisor.ts), or the script of a batch job. The node writes them for a supervisor
-// that no longer can.
+// Reads and writes the task records `<base>.start` and `<base>.end`. They are written by the
+// supervisor (supervisor.ts) or by a batch job script. The daemon writes them for a supervisor that
+// has died.
 
 import { closeSync, constants, fstatSync, openSync, readSync, writeFileSync } from 'node:fs'
 import { codeOf } from '../../system/failure.ts'
@@ -10,13 +10,13 @@ import { readSessions } from './process-table.ts'
 
 export type StartRecord =
   | { readonly kind: 'absent' }
-  /** Made but not written. Its maker is between two system calls, or has died there. */
+  /** Created but not yet written. The creator is between two system calls, or died there. */
   | { readonly kind: 'torn'; readonly epochMs: number }
   /**
-   * Made by the node, so that no other process starts the task: for good, or until it is released.
+   * Created by the daemon to prevent the task from starting, permanently or until it is released.
    */
   | { readonly kind: 'cancelled' | 'held'; readonly epochMs: number }
-  /** Made by a batch job, `start JOB POSITION`; see batch/job-script.ts. */
+  /** Created by a batch job as `start JOB POSITION`; see batch/job-script.ts. */
   | {
       readonly kind: 'claimed'
       readonly job: string
@@ -29,7 +29,7 @@ export type StartRecord =
       readonly born: number
       readonly boot: string
       readonly epochMs: number
-      /** The processor time of the tasks that its supervisor had run before. */
+      /** CPU time of the supervisor's previous tasks. */
       readonly cpuMsBefore: number
     }
 
@@ -39,8 +39,8 @@ export function readStart(base: string): StartRecord {
   const { text, epochMs } = file
   if (text === 'cancelled\n') return { kind: 'cancelled', epochMs }
   if (text === 'held\n') return { kind: 'held', epochMs }
-  // The job can write here, and the id becomes an argument of commands. So it must not look like an
-  // option.
+  // The job can write this file, and the ID is used as a command argument, so it must not look like
+  // an option.
   const [, job, position] = /^start (\w[\w.[\]@#-]{0,199}) (\d{1,6})\n$/.exec(text) ?? []
   if (job !== undefined) return { kind: 'claimed', job, jobPosition: Number(position), epochMs }
   const match = /^start (\d+) (\d+) ([0-9a-f-]+)\n/.exec(text)
@@ -55,7 +55,7 @@ export function readStart(base: string): StartRecord {
   }
 }
 
-/** False when a supervisor was faster. */
+/** Creates a `cancelled` start record. Returns false if the task was already claimed. */
 export function claimCancelled(base: string): boolean {
   try {
     writeFileSync(`${base}.start`, 'cancelled\n', { flag: 'wx' })
@@ -70,14 +70,14 @@ export interface EndRecord {
   readonly how: EndedHow
   readonly exitCode: number
   readonly durationMs: number
-  /** Includes the tasks that its supervisor had run before. */
+  /** Includes the supervisor's previous tasks. */
   readonly cpuMs: number
-  /** Of a batch job with a control group of its own. */
+  /** Set for a batch job that has its own cgroup. */
   readonly memoryBytesPeak?: number
   readonly epochMs: number
 }
 
-/** Undefined while the record is missing or incomplete. */
+/** Returns undefined while the record is missing or incomplete. */
 export function readEnd(base: string): EndRecord | undefined {
   const file = readRecord(`${base}.end`)
   if (!file) return undefined
@@ -104,15 +104,14 @@ export function parseEnd(text: string, epochMs: number): EndRecord | undefined {
   }
 }
 
-/** Records for a dead supervisor that it ended without recording the end of its task. */
+/** Writes a `lost` record for a supervisor that died without recording the outcome of its task. */
 export function recordLost(base: string): void {
   writeEnd(base, 'end lost -1 0\n\n\ndone\n')
 }
 
 /**
- * Records the end for a supervisor that its task has killed together with itself, by a signal to
- * the whole process group. Does nothing if another process is left: then only the supervisor was
- * killed.
+ * Writes the end record for a supervisor that its task killed by signaling the entire process
+ * group. Does nothing if any process remains, because then only the supervisor was killed.
  */
 export function recordKilled(
   base: string,
@@ -128,17 +127,20 @@ export function recordKilled(
 }
 
 /**
- * On a full disk nothing is written. The next look finds the same, and reports the task as lost.
+ * Writes nothing if the disk is full. The next check then finds the same state and reports the task
+ * as lost.
  */
 function writeEnd(base: string, text: string): void {
   try {
     writeFileSync(`${base}.end`, text)
   } catch {
-    // The disk is full, as above.
+    // The disk is full; see above.
   }
 }
 
-/** Milliseconds from a line of the shell's `times`: user and system time, `0m1.25s 0m0.03s`. */
+/**
+ * Converts a line of the shell's `times` (user and system time, `0m1.25s 0m0.03s`) to milliseconds.
+ */
 export function parseTimes(line: string): number {
   let ms = 0
   const both = [...line.matchAll(/(\d{1,9})m(\d{1,9}(?:\.\d{1,9})?)s/g)].slice(0, 2)
@@ -151,8 +153,9 @@ export function parseTimes(line: string): number {
 const recordBytesMax = 4_096
 
 /**
- * Reads a record of a batch job. The job can put anything in its place, such as a pipe without a
- * writer or a link to an endless device. So only a small plain file counts as a record.
+ * Reads a record of a batch job. The job can replace it with anything, such as a FIFO without a
+ * writer or a link to an endless device, so only a regular file is accepted and the read is limited
+ * to `bytesMax`.
  */
 export function readRecord(
   path: string,
@@ -179,9 +182,9 @@ export function readRecord(
 }
 
 /**
- * Errors that mean that there is no record: nothing is there, a link, a socket, a file on the way,
- * or a directory that the task has closed to us. A task may close its own directory, and other
- * tasks must not suffer from it.
+ * Errors that indicate a missing record: the path does not exist, is a link or socket, has a file
+ * as a parent, or is in a directory that the task has made inaccessible. A task may restrict its
+ * own directory, and that must not affect other tasks.
  */
 const absent: ReadonlySet<string> = new Set([
   'ENOENT',

@@ -1,14 +1,14 @@
-// Brings a job's variables into its task under other names. Otherwise LD_PRELOAD or PATH would
-// choose what the supervisor, the sandbox and the change of accounts load and run, outside of the
-// sandbox and perhaps as root.
+// Passes a job's environment variables to its task under temporary names. Otherwise LD_PRELOAD or
+// PATH would control what the supervisor, the sandbox and the account switch load and run, outside
+// the sandbox and possibly as root.
 //
-// Invariant: no variable has a name that the job has chosen until the last of these programs has
-// run. The values stay in the environment, because all users of the machine can read arguments.
+// Invariant: no variable has a job-defined name until the last of these programs has run. The
+// values stay in the environment, because all users of the machine can read command arguments.
 
 export interface RenamedVariables {
-  /** The variables under other names, for the environment. */
+  /** The renamed variables, to be set in the environment. */
   readonly variables: Readonly<Record<string, string>>
-  /** The arguments before the task's command, after all that changes its rights. */
+  /** Command prefix that restores the names. It must follow all programs that change privileges. */
   readonly prefix: readonly string[]
 }
 
@@ -23,7 +23,7 @@ while [ "$n" -gt 0 ]; do
 done
 exec env "$@"`
 
-/** @param environment with names of letters, digits and _ */
+/** @param environment variables whose names consist of letters, digits and underscores */
 export function renamedVariables(environment: Readonly<Record<string, string>>): RenamedVariables {
   const own = Object.entries(environment)
   return {
@@ -35,8 +35,9 @@ export function renamedVariables(environment: Readonly<Record<string, string>>):
 }
 
 /**
- * Without the variables that the sandbox sets for every task. The variables that name the task keep
- * their names: they are ours, and the supervisor changes them for each task.
+ * Like `renamedVariables`, but omits the variables that the sandbox sets for every task. The
+ * variables that identify the task keep their names, because gridnode defines them and the
+ * supervisor updates them for each task.
  */
 export function renamedForSandbox(environment: Readonly<Record<string, string>>): RenamedVariables {
   const {
