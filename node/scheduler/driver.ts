@@ -1,37 +1,36 @@
-// The interface of a scheduler to the node: submit, find, query, cancel, forget. One driver stands
-// for one local scheduler. Only the node calls it, and no other site sees any of it.
+// Defines the scheduler driver interface: submit, find, query, cancel, forget. A driver represents
+// one local scheduler. Only the daemon calls it, and nothing here is visible to other sites.
 //
-// Invariants: a tranche is submitted at most once, however often `submit` is called with its tag.
-// An unknown outcome is a thrown SchedulerFailure, never an 'ended' task. An ended task is reported
-// until `forget`. `stop` ends no running task.
+// Invariants: a tranche is submitted at most once, no matter how often `submit` is called with its
+// tag. An unknown outcome is thrown as a SchedulerFailure and never reported as an 'ended' task. A
+// finished task is reported until `forget` is called. `stop` does not terminate running tasks.
 
 import type { Outcome } from '../../protocol/base/outcome.ts'
 import { Failure } from '../system/failure.ts'
 
-/** The resources that one task asks for. */
+/** Resources that one task requests. */
 export interface Resources {
   readonly coresPerTask: number
   readonly memoryBytesPerTask: number
   readonly walltimeSeconds: number
-  /** Graphics processors in all; undefined: none. */
+  /** Total number of GPUs. Undefined means none. */
   readonly gpusPerTask?: number
   /**
-   * How the task is spread over nodes. The sums are the three numbers above. Undefined: all on one
-   * node.
+   * Distribution of the task over nodes. The chunks add up to the cores, memory and GPUs above.
+   * Undefined means a single node.
    */
   readonly chunks?: readonly Chunk[]
   /**
-   * How many processes the task's own launcher starts on these nodes, spread evenly. For a
-   * scheduler whose launcher has to find them in its allocation. Undefined: the scheduler need not
-   * know.
+   * Processes that the task's own launcher starts, distributed evenly over these nodes. Set for
+   * schedulers whose launcher reads them from the allocation; otherwise undefined.
    */
   readonly processes?: { readonly count: number; readonly coresEach: number }
-  /** The model of its graphics processors, if it asked for one. */
+  /** Requested GPU model, if any. */
   readonly gpuModel?: string
   readonly licences?: readonly { readonly name: string; readonly count: number }[]
 }
 
-/** Several nodes that each give the task the same resources. */
+/** A group of nodes that each provide the same resources to the task. */
 export interface Chunk {
   readonly nodes: number
   readonly coresPerNode: number
@@ -40,14 +39,14 @@ export interface Chunk {
 }
 
 /**
- * The local account that a task runs under. A daemon that is not root reaches it through sudo, on
- * batch schedulers only.
+ * The local account that a task runs as. A non-root daemon switches to it through sudo, on batch
+ * schedulers only.
  */
 export interface LocalAccount {
   readonly name: string
   readonly uid: number
   readonly gid: number
-  /** All of its groups, `gid` among them. */
+  /** All groups of the account, including `gid`. */
   readonly groups: readonly number[]
   readonly home: string
 }
@@ -55,14 +54,14 @@ export interface LocalAccount {
 export interface TaskRun {
   readonly taskIndex: number
   /**
-   * An absolute path: the task's working directory, which must exist. Its standard output and error
-   * go to the files `stdout` and `stderr` of `<directory>/.gridnode/`, which the driver makes.
+   * Absolute path of the task's working directory, which must exist. Standard output and error are
+   * written to `stdout` and `stderr` in `<directory>/.gridnode/`, which the driver creates.
    */
   readonly directory: string
 }
 
 export interface Submission {
-  /** The tranche's id, 16 hexadecimal digits. The submission is looked up by it. */
+  /** Tranche ID (16 hexadecimal digits), by which the submission is looked up. */
   readonly tag: string
   readonly jobName: string
   readonly tasks: readonly TaskRun[]
@@ -71,52 +70,55 @@ export interface Submission {
   readonly environment: Readonly<Record<string, string>>
   readonly resources: Resources
   readonly queue?: string
-  /** The scheduler's account to charge. It overrides one in the configured arguments. */
+  /** Scheduler account to charge. Overrides an account in the configured arguments. */
   readonly chargeAccount?: string
-  /** Undefined: the node's own. */
+  /** Default: the daemon's user. */
   readonly account?: LocalAccount
   /**
-   * An absolute path under which the task sees its directory, beside the real one. For scripts that
-   * name the directory they were submitted from. Only where `abilities.seenAt`.
+   * Absolute path at which the task also sees its directory, for scripts that refer to their
+   * submission directory. Requires `abilities.seenAt`.
    */
   readonly seenAt?: string
-  /** The owner of the job, for the comment that the scheduler shows; undefined: not shown. */
+  /** Owner of the job, shown in the scheduler's job comment if set. */
   readonly owner?: { readonly user: string; readonly home: string }
   /**
-   * A job of another site. It waits behind the jobs of this site, where the scheduler lets users
-   * ask for that. Only LSF does not.
+   * Marks a job from another site. It is queued behind local jobs if the scheduler lets users
+   * request that, which all except LSF do.
    */
   readonly guest?: true
 }
 
 /**
- * `exited`: the command ended by itself, or by a signal that it or an operator sent. `walltime`,
- * `memory`: the scheduler killed it at a limit. `cancelled`: by `cancel`. `stopped`: by a person at
- * the site, in the scheduler itself. `lost`: there is proof that it does not run and will never
- * report (its machine was restarted, its supervisor is gone).
+ * How a task finished.
+ * - `exited`: the command exited, or was killed by a signal from itself or an operator.
+ * - `walltime`, `memory`: the scheduler killed it for exceeding a limit.
+ * - `cancelled`: `cancel` was called.
+ * - `stopped`: a user at the site cancelled it directly in the scheduler.
+ * - `lost`: it is provably not running and will never report a result, for example because its
+ *   machine rebooted or its supervisor died.
  */
 export type EndedHow = 'exited' | 'walltime' | 'memory' | 'cancelled' | 'stopped' | 'lost'
 
 export interface EndedTask {
   readonly kind: 'ended'
   readonly how: EndedHow
-  /** 0-255; 128 + signal when it was killed. -1 when there is none: never started, or lost. */
+  /** 0-255, or 128 + the signal number if killed. -1 if the task never started or was lost. */
   readonly exitCode: number
-  /** Equal to `endedEpochMs` when it never started. */
+  /** Equal to `endedEpochMs` if the task never started. */
   readonly startedEpochMs: number
   readonly endedEpochMs: number
   readonly cpuMs?: number
   readonly memoryBytesPeak?: number
-  /** The scheduler's reason for an end that was not the command's own. */
+  /** The scheduler's termination reason, if the command did not exit on its own. */
   readonly words?: string
 }
 
 export interface QueuedTask {
   readonly kind: 'queued'
   readonly held?: true
-  /** When the scheduler expects to start it; only where `abilities.startEstimate`. */
+  /** The scheduler's estimated start time. Requires `abilities.startEstimate`. */
   readonly startsEpochMs?: number
-  /** The scheduler's reason why it waits. */
+  /** The scheduler's pending reason. */
   readonly words?: string
 }
 
@@ -138,7 +140,7 @@ export interface QueueCapacity {
   readonly walltimeSecondsMax: number
   readonly memoryBytesPerNodeMax: number
   readonly coresPerNodeMax: number
-  /** The largest nodes, if no single one has both the most cores and the most memory. */
+  /** The largest nodes, if no single node has both the most cores and the most memory. */
   readonly nodes?: readonly NodeCapacity[]
 }
 
@@ -147,13 +149,18 @@ export interface NodeCapacity {
   readonly memoryBytes: number
 }
 
-/** The number of cores that most nodes have, and the memory of such a node if it is known. */
+/**
+ * Returns the most common core count and the smallest memory size among the nodes that have it.
+ * Ignores nodes of unknown size.
+ */
 export function commonNode(nodes: readonly NodeCapacity[]): Pick<Capacity, 'node'> {
   const known = nodes.filter(({ cores, memoryBytes }) => cores > 0 && memoryBytes > 0)
   const alike = Map.groupBy(known, ({ cores }) => cores)
-  const [most] = [...alike].toSorted(([a, left], [b, right]) => right.length - left.length || b - a)
-  if (!most) return {}
-  const [cores, group] = most
+  const [commonest] = [...alike].toSorted(
+    ([a, left], [b, right]) => right.length - left.length || b - a,
+  )
+  if (!commonest) return {}
+  const [cores, group] = commonest
   const memoryBytes = Math.min(...group.map((node) => node.memoryBytes))
   return { node: { cores, memoryBytes } }
 }
@@ -168,90 +175,92 @@ export interface Capacity {
   readonly coresFree: number
   readonly memoryBytesTotal: number
   readonly memoryBytesFree: number
-  /** Of all users of the scheduler, as far as it shows them. */
+  /** Includes the tasks of all users, as far as the scheduler reports them. */
   readonly tasksQueued: number
   readonly tasksRunning: number
   readonly queues: readonly QueueCapacity[]
-  /** 1 when left out. */
+  /** Default: 1. */
   readonly nodesTotal?: number
-  /** As most of its nodes are; left out where there is one. */
+  /** Size of the most common node. Omitted if there is only one node. */
   readonly node?: NodeCapacity
-  /** Graphics processors; none when left out. */
+  /** Default: 0. */
   readonly gpusTotal?: number
   readonly gpusFree?: number
-  /** The kinds that the scheduler can be asked for, in its own words. */
+  /** GPU models that can be requested, as the scheduler names them. */
   readonly gpuModels?: readonly string[]
-  /** That the scheduler counts, as many as there are in all. */
+  /** Licenses that the scheduler manages, with their total counts. */
   readonly licences?: readonly { readonly name: string; readonly count: number }[]
-  /** Each of the queues that `lookAt` has named, as if tasks went there alone. */
+  /** Capacity of each queue passed to `trackQueues`, as if it were the only queue in use. */
   readonly named?: readonly NamedQueue[]
   /**
-   * Why there is less than was set up, or nothing: plain sentences for who runs the site, such as
-   * "Slurm has no partition nosuch; it has main, long".
+   * Messages that tell the site administrator why capacity is zero or lower than configured, such
+   * as "Slurm has no partition nosuch; it has main, long".
    */
   readonly reasons?: readonly string[]
 }
 
-/** What a scheduler can do; a driver declares, it never pretends. */
+/** Capabilities of a scheduler. A driver declares only those that it really supports. */
 export interface Abilities {
   readonly arrays: boolean
   readonly hold: boolean
   readonly signal: boolean
   readonly suspend: boolean
   readonly startEstimate: boolean
-  /** Ended tasks carry `cpuMs` (and `memoryBytesPeak` where it is measured). */
+  /** Finished tasks include `cpuMs`, and `memoryBytesPeak` where it is measured. */
   readonly accounting: boolean
-  /** A task that uses more memory than it asked for is ended with `memory`. */
+  /** A task that exceeds its memory request is terminated with `memory`. */
   readonly memoryEnforced: boolean
   readonly walltimeEnforced: boolean
   readonly requeue: boolean
-  /** The scheduler knows advance reservations. */
+  /** The scheduler supports advance reservations. */
   readonly reservations: boolean
   readonly gpus: boolean
   readonly licences: boolean
-  /** A task may take several nodes of one kind. */
+  /** A task can span several identical nodes. */
   readonly nodes: boolean
-  /** A task may take chunks of several kinds. */
+  /** A task can combine chunks of different sizes. */
   readonly chunks: boolean
-  /** Tasks can run under another account than the node's. */
+  /** Tasks can run as an account other than the daemon's. */
   readonly accounts: boolean
   readonly seenAt: boolean
 }
 
-/**
- * How tasks are confined, where the driver itself runs them and does not leave that to a scheduler.
- */
+/** How tasks are confined when the driver runs them itself instead of through a scheduler. */
 export interface Isolation {
-  /** What hides the node, other tasks and home directories from a task. */
+  /** Mechanism that hides the daemon, other tasks and home directories from a task. */
   readonly sandbox: 'bubblewrap' | 'none'
-  /** Why there is no sandbox although bubblewrap is installed. */
+  /** Reason why the sandbox is unavailable although bubblewrap is installed. */
   readonly sandboxFault?: string
-  /** What ends a task that uses more memory than it asked for. */
+  /** Mechanism that enforces a task's memory limit. */
   readonly memoryKeptBy: 'cgroups' | 'sampling'
-  /** A task reaches the network. */
+  /** Tasks have network access. */
   readonly connected: boolean
-  /** How many processes and threads the kernel lets a task have at once; undefined: no limit. */
+  /** Kernel-enforced limit on a task's concurrent processes and threads. Undefined: unlimited. */
   readonly processesMax?: number
-  /** For one process. */
+  /** Limit per process. */
   readonly openFilesMax?: number
-  /** For one file. */
+  /** Limit per file. */
   readonly fileBytesMax?: number
 }
 
-/** What may be done to tasks besides cancelling. All but `signal` and `requeue` are idempotent. */
+/** Control actions other than cancellation. All except `signal` and `requeue` are idempotent. */
 export type ControlVerb =
   | { readonly kind: 'hold' | 'release' | 'suspend' | 'resume' | 'requeue' }
-  /** A name without SIG, such as USR1. It goes to all processes of the task. */
+  /** Signal name without SIG, such as USR1. The signal is sent to all processes of the task. */
   | { readonly kind: 'signal'; readonly name: string }
 
-/** `unable`: this scheduler cannot do it. `state`: the tasks are in the wrong state. */
+/**
+ * `unable`: the scheduler does not support the action. `state`: the tasks are in the wrong state.
+ * `words` is the error message.
+ */
 export type ControlRefusal =
   | { readonly reason: 'unable'; readonly words: string }
   | { readonly reason: 'state'; readonly words: string }
   | { readonly reason: 'refused'; readonly words: string }
 
 /**
- * In order of precedence. `words` come from the scheduler, or say what was expected and what came.
+ * Reasons for rejecting a submission, in order of precedence. `words` is the error message, from
+ * the scheduler or the driver.
  */
 export type SubmitRefusal =
   | { readonly reason: 'queueUnknown'; readonly words: string }
@@ -260,10 +269,13 @@ export type SubmitRefusal =
   | { readonly reason: 'refused'; readonly words: string }
 
 /**
- * `unreachable`: the scheduler does not answer. `timeout`: it did not answer in time. `aborted`: by
- * the caller's signal. `malformed`: its output cannot be read. `missing`: its commands are not
- * installed. `stopped`: the driver is not started. After any of these, the outcome of the call is
- * unknown.
+ * After any of these failures, the outcome of the call is unknown.
+ * - `unreachable`: the scheduler does not respond.
+ * - `timeout`: it did not respond in time.
+ * - `aborted`: the caller's signal aborted the call.
+ * - `malformed`: its output cannot be parsed.
+ * - `missing`: its commands are not installed.
+ * - `stopped`: the driver is not started.
  */
 export type SchedulerFailureCode =
   | 'unreachable'
@@ -287,9 +299,9 @@ export type DriverKind =
   | 'htcondor'
   | 'fake'
 
-/** How to start a process beside a running task, in its place and with its resources. */
+/** Describes how to start a process inside a running task, on its node and with its resources. */
 export interface Entered {
-  /** The arguments before the command's own. */
+  /** Arguments to prepend to the command. */
   readonly prefix: readonly string[]
   readonly environment: Readonly<Record<string, string>>
   readonly cwd: string
@@ -298,47 +310,51 @@ export interface Entered {
 export interface Driver {
   readonly kind: DriverKind
   readonly abilities: Abilities
-  /** Known after \`start\`. */
+  /** Available after `start`. */
   readonly isolation?: Isolation | undefined
   start(): Promise<void>
-  /** Ends no running task. */
+  /** Does not terminate running tasks. */
   stop(): Promise<void>
   capacity(signal: AbortSignal): Promise<Capacity>
   /**
-   * From now on `capacity` has these queues, too, and submissions may name them. Absent where there
-   * are none.
+   * Includes these queues in subsequent `capacity` results and allows submissions to request them.
+   * Absent if the scheduler has no queues.
    */
   lookAt?(queues: readonly string[]): void
-  /** Idempotent by tag. `localId` is the id that the scheduler's own commands use. */
+  /** Idempotent by tag. `localId` is the job ID that the scheduler's own commands use. */
   submit(
     submission: Submission,
     signal: AbortSignal,
   ): Promise<Outcome<{ readonly localId: string }, SubmitRefusal>>
   find(tag: string, signal: AbortSignal): Promise<string | undefined>
-  /** All our tasks, by a single query of the scheduler. Ended tasks are included until `forget`. */
+  /**
+   * Returns all of the driver's tasks, with a single scheduler query. Finished tasks are included
+   * until `forget` is called.
+   */
   query(signal: AbortSignal): Promise<readonly Observation[]>
-  /** Idempotent; an unknown tag or a task that has ended is no error. */
+  /** Idempotent. An unknown tag or a finished task is not an error. */
   cancel(tag: string, taskIndexes: readonly number[] | 'all', signal: AbortSignal): Promise<void>
-  /** Tasks that have ended, and tags that are not known, are passed over. */
+  /** Ignores finished tasks and unknown tags. */
   control(
     tag: string,
     taskIndexes: readonly number[] | 'all',
-    verb: ControlVerb,
+    action: ControlVerb,
     signal: AbortSignal,
   ): Promise<Outcome<undefined, ControlRefusal>>
-  /** Absent where no process can be started beside a running task. */
+  /** Absent if the driver cannot start a process inside a running task. */
   enter?(
     tag: string,
     taskIndex: number,
     signal: AbortSignal,
   ): Promise<Outcome<Entered, ControlRefusal>>
   /**
-   * The caller has stored the results, so the tag is no longer reported. No running task is ended.
+   * Stops reporting the tag after the caller has stored the results. Does not terminate running
+   * tasks.
    */
   forget(tag: string): Promise<void>
   /**
-   * Called when something has changed and a query is worth while. Some calls may be missing, or
-   * needless.
+   * Registers a listener that is called when a query is likely to show a change. Calls may be
+   * missed or spurious.
    */
   onHint(listener: () => void): void
 }

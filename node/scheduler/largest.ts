@@ -1,6 +1,6 @@
-// Finds the largest tasks that a scheduler can run. One queue may have the largest nodes and
-// another the longest walltime, and no task gets both. So beside the largest of each limit there is
-// a list of what one task can have together.
+// Computes the largest tasks that a scheduler can run. One queue may have the largest nodes and
+// another the longest walltime, so that no task can get both. The maximum of each limit is
+// therefore supplemented by a list of the combinations that a single task can get.
 
 import { largestMax, type LargestTask } from '../../protocol/rules/jobs/needs.ts'
 import type { NodeCapacity, QueueCapacity } from './driver.ts'
@@ -8,48 +8,53 @@ import type { NodeCapacity, QueueCapacity } from './driver.ts'
 type Size = readonly number[]
 
 /**
- * The sizes that no other one exceeds in every figure. Beyond `most`, the smaller ones are merged
- * into one with the largest of each figure, so that nothing is left out that would fit.
+ * Returns the sizes that no other size dominates in every dimension. Beyond `limit` entries, the
+ * smaller ones are merged into their per-dimension maximum, so that no feasible task is excluded.
  */
-function leading(sizes: readonly Size[], most: number): Size[] {
-  const kept: Size[] = []
+function paretoFront(sizes: readonly Size[], limit: number): Size[] {
+  const front: Size[] = []
   const sorted = sizes.toSorted((a, b) => {
-    const at = a.findIndex((value, place) => value !== b[place])
+    const at = a.findIndex((value, dimension) => value !== b[dimension])
     return at < 0 ? 0 : b[at]! - a[at]!
   })
   for (const size of sorted) {
-    const isWithin = kept.some((one) => one.every((value, place) => value >= size[place]!))
-    if (!isWithin) kept.push(size)
+    const isWithin = front.some((one) => one.every((value, dimension) => value >= size[dimension]!))
+    if (!isWithin) front.push(size)
   }
-  if (kept.length <= most) return kept
-  const rest = kept.splice(most - 1)
-  return [...kept, rest.reduce((a, b) => a.map((value, place) => Math.max(value, b[place]!)))]
+  if (front.length <= limit) return front
+  const rest = front.splice(limit - 1)
+  return [
+    ...front,
+    rest.reduce((a, b) => a.map((value, dimension) => Math.max(value, b[dimension]!))),
+  ]
 }
 
-/** For `QueueCapacity.nodes`. */
+/** Computes `QueueCapacity.nodes`. */
 export function largestNodes(nodes: readonly NodeCapacity[]): readonly NodeCapacity[] {
-  return leading(
+  return paretoFront(
     nodes.map(({ cores, memoryBytes }) => [cores, memoryBytes]),
     largestMax,
   ).map(([cores = 0, memoryBytes = 0]) => ({ cores, memoryBytes }))
 }
 
-/** Empty if one task can have the largest of each. */
+/**
+ * Returns the largest feasible task sizes, or an empty list if one task can reach every maximum.
+ */
 export function largestTasks(
   queues: readonly QueueCapacity[],
   walltimeSecondsMax: number,
 ): readonly LargestTask[] {
   const sizes = queues.flatMap((queue): Size[] => {
     const { coresPerNodeMax, memoryBytesPerNodeMax } = queue
-    const whole = { cores: coresPerNodeMax, memoryBytes: memoryBytesPerNodeMax }
+    const largestNode = { cores: coresPerNodeMax, memoryBytes: memoryBytesPerNodeMax }
     const walltime = Math.min(walltimeSecondsMax, queue.walltimeSecondsMax)
-    return (queue.nodes ?? [whole]).map(({ cores, memoryBytes }) => [
+    return (queue.nodes ?? [largestNode]).map(({ cores, memoryBytes }) => [
       Math.min(cores, coresPerNodeMax),
       Math.floor(Math.min(memoryBytes, memoryBytesPerNodeMax) / 2 ** 20),
       walltime,
     ])
   })
-  const largest = leading(
+  const largest = paretoFront(
     sizes.filter((size) => size.every((one) => one > 0)),
     largestMax,
   )

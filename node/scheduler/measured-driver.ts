@@ -1,4 +1,4 @@
-// Measures how long the scheduler takes for each call, and since when it does not answer.
+// Wraps a driver to measure the latency of scheduler calls and to track scheduler outages.
 
 import { clock } from '../system/clock.ts'
 import { messageOf } from '../system/failure.ts'
@@ -11,7 +11,7 @@ export interface Silence {
 }
 
 export interface MeasuredDriver extends Driver {
-  /** Since when it does not answer; undefined: its last answer came. */
+  /** Returns the current outage, or undefined if the last calls succeeded. */
   silence(): Silence | undefined
 }
 
@@ -19,7 +19,7 @@ export function measuredDriver(
   driver: Driver,
   measures: Measurements['scheduler'],
 ): MeasuredDriver {
-  const silences = new Map<'query' | 'capacity', Silence>()
+  const outages = new Map<'query' | 'capacity', Silence>()
   const timed = async <T>(
     call: keyof Measurements['scheduler'],
     work: () => Promise<T>,
@@ -31,14 +31,17 @@ export function measuredDriver(
       end()
     }
   }
-  const look = async <T>(what: 'query' | 'capacity', work: () => Promise<T>): Promise<T> => {
+  const monitored = async <T>(
+    operation: 'query' | 'capacity',
+    work: () => Promise<T>,
+  ): Promise<T> => {
     try {
       const seen = await timed('look', work)
-      silences.delete(what)
+      outages.delete(operation)
       return seen
     } catch (error) {
-      const sinceEpochMs = silences.get(what)?.sinceEpochMs ?? clock.now()
-      silences.set(what, { sinceEpochMs, words: messageOf(error) })
+      const sinceEpochMs = outages.get(operation)?.sinceEpochMs ?? clock.now()
+      outages.set(operation, { sinceEpochMs, words: messageOf(error) })
       throw error
     }
   }
@@ -53,18 +56,18 @@ export function measuredDriver(
     },
     start: () => driver.start(),
     stop: () => driver.stop(),
-    capacity: (signal) => look('capacity', () => driver.capacity(signal)),
+    capacity: (signal) => monitored('capacity', () => driver.capacity(signal)),
     submit: (submission, signal) => timed('submit', () => driver.submit(submission, signal)),
     find: (tag, signal) => driver.find(tag, signal),
-    query: (signal) => look('query', () => driver.query(signal)),
+    query: (signal) => monitored('query', () => driver.query(signal)),
     cancel: (tag, tasks, signal) => timed('cancel', () => driver.cancel(tag, tasks, signal)),
-    control: (tag, tasks, verb, signal) => driver.control(tag, tasks, verb, signal),
+    control: (tag, tasks, action, signal) => driver.control(tag, tasks, action, signal),
     ...(enter && { enter: enter.bind(driver) }),
     ...(lookAt && { lookAt: lookAt.bind(driver) }),
     forget: (tag) => driver.forget(tag),
     onHint: (listener) => driver.onHint(listener),
     silence() {
-      const [first, second] = [...silences.values()]
+      const [first, second] = [...outages.values()]
       return first && second && second.sinceEpochMs < first.sinceEpochMs ? second : first
     },
   }

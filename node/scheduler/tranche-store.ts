@@ -1,6 +1,6 @@
-// Stores a driver's submissions across restarts: one JSON file for each tranche, replaced as a
-// whole and synced before `save` returns. All drivers use it, and each keeps fields of its own in
-// `note`.
+// Persists a driver's submissions across restarts, as one JSON file per tranche that is replaced
+// atomically and synced before `save` returns. All drivers use it, and each stores its own fields
+// in `note`.
 
 import {
   closeSync,
@@ -18,14 +18,14 @@ import { syncDirectory } from '../system/files.ts'
 import type { Submission } from './driver.ts'
 
 export interface StoredTranche<Note> {
-  /** Order of submission. */
+  /** Submission order. */
   readonly sequence: number
   readonly submission: Submission
   readonly note: Note
 }
 
 export interface TrancheStore<Note> {
-  /** In order of submission. */
+  /** Returns the tranches in submission order. */
   load(): StoredTranche<Note>[]
   save(tranche: StoredTranche<Note>): void
   remove(tag: string): void
@@ -40,8 +40,8 @@ export function trancheStore<Note>(directory: string): TrancheStore<Note> {
     load() {
       const found: StoredTranche<Note>[] = []
       for (const name of readdirSync(directory)) {
-        // After a crash, a half-written file still has another ending. `save` had not returned for
-        // it.
+        // A file that a crash left incomplete still has its temporary extension. `save` never
+        // returned for it.
         if (!name.endsWith('.json')) rmSync(join(directory, name), { force: true })
         else found.push(readTranche<Note>(join(directory, name)))
       }
@@ -65,41 +65,48 @@ export function trancheStore<Note>(directory: string): TrancheStore<Note> {
   }
 }
 
-/** Trusts the file, because only `save` writes there, and renames a file only when it is whole. */
+/**
+ * Does not validate the file, because only `save` writes it, and renames it only when it is
+ * complete.
+ */
 function readTranche<Note>(path: string): StoredTranche<Note> {
   return JSON.parse(readFileSync(path, 'utf8')) as StoredTranche<Note>
 }
 
-/** What is wrong with a submission that no scheduler could run; undefined when nothing is. */
+/**
+ * Returns an error message for a submission that no scheduler could run, or undefined if it is
+ * valid.
+ */
 export function faultOf(submission: Submission): string | undefined {
   const { tag, tasks, command, environment, resources } = submission
-  if (!tagPattern.test(tag)) return `expected a tag of 16 hexadecimal digits, got ${tag}`
-  if (tasks.length === 0) return 'expected at least one task, got none'
+  if (!tagPattern.test(tag)) return `invalid tag ${tag}: expected 16 hexadecimal digits`
+  if (tasks.length === 0) return 'the submission has no tasks'
   if (new Set(tasks.map((task) => task.taskIndex)).size !== tasks.length) {
-    return 'expected each task once, got one twice'
+    return 'duplicate task index'
   }
   if (tasks.some((task) => !Number.isSafeInteger(task.taskIndex) || task.taskIndex < 0)) {
-    return 'expected task indexes of 0 and more'
+    return 'task indexes must be nonnegative integers'
   }
   if (tasks.some((task) => !/^\/[^\0\n]+$/.test(task.directory))) {
-    return 'expected absolute directories without line breaks'
+    return 'task directories must be absolute paths without line breaks'
   }
-  if (!command[0]) return 'expected a command, got an empty one'
-  if (command.some((word) => word.includes('\0'))) return 'expected a command without NUL bytes'
+  if (!command[0]) return 'the command is empty'
+  if (command.some((arg) => arg.includes('\0'))) return 'the command must not contain NUL bytes'
   for (const [name, value] of Object.entries(environment)) {
     if (!/^[A-Za-z_][A-Za-z0-9_]*$/.test(name)) {
-      return `expected environment names of letters, digits and _, got ${JSON.stringify(name)}`
+      return `invalid environment variable name ${JSON.stringify(name)}: expected letters, digits and _`
     }
-    if (value.includes('\0')) return `expected ${name} in the environment without NUL bytes`
+    if (value.includes('\0')) return `environment variable ${name} must not contain NUL bytes`
   }
-  const whole = (value: number): boolean => Number.isSafeInteger(value) && value > 0
-  if (!whole(resources.coresPerTask)) return 'expected at least one core for each task'
-  if (!whole(resources.walltimeSeconds)) return 'expected a walltime of at least one second'
-  if (!(resources.memoryBytesPerTask >= 0)) return 'expected memory of 0 bytes or more'
+  const isPositiveInteger = (value: number): boolean => Number.isSafeInteger(value) && value > 0
+  if (!isPositiveInteger(resources.coresPerTask)) return 'each task requires at least one core'
+  if (!isPositiveInteger(resources.walltimeSeconds))
+    return 'the walltime must be at least one second'
+  if (!(resources.memoryBytesPerTask >= 0)) return 'the memory request must not be negative'
   return undefined
 }
 
-/** The environment variables that every task has, whatever scheduler runs it. */
+/** Returns the environment variables that every task has, regardless of the scheduler. */
 export function taskEnvironment(submission: Submission, taskIndex: number): Record<string, string> {
   return {
     ...submission.environment,

@@ -1,6 +1,6 @@
-// Runs tasks on Grid Engine by its commands: one qsub for a tranche, one qstat for all tasks, qacct
-// for tasks that qstat no longer shows, qdel, qhold, qrls, qmod. Written against 8.1.9 (Son of Grid
-// Engine).
+// Implements the Grid Engine dialect: one qsub per tranche, one qstat for all tasks, qacct for
+// tasks that qstat no longer reports, and qdel, qhold, qrls and qmod. Developed against Son of Grid
+// Engine 8.1.9.
 
 import { ok, refuse } from '../../../protocol/base/outcome.ts'
 import { withAccount } from '../batch/charge-account.ts'
@@ -32,35 +32,34 @@ import {
 } from './output.ts'
 
 export interface GridEngineConfig extends BatchConfig {
-  /** SGE_ROOT and SGE_CELL; the commands' own defaults when left out. */
+  /** SGE_ROOT and SGE_CELL. If omitted, the commands use their own defaults. */
   readonly root?: string
   readonly cell?: string
   readonly qmasterPort?: number
   readonly execdPort?: number
-  /**
-   * The queues for tasks that name none, separated by commas; Grid Engine chooses when left out.
-   */
+  /** Comma-separated default queues. If omitted, Grid Engine selects the queue. */
   readonly queue?: string
   /**
-   * A parallel environment that puts all slots of a task on one host (`$pe_slots`). Without one, a
-   * task has one core.
+   * Parallel environment that allocates all slots of a task on one host (`$pe_slots`). Without it,
+   * tasks are limited to one core.
    */
   readonly parallelEnvironment?: string
   /**
-   * The complex for requests of memory, such as `h_vmem` or `mem_free`; none when left out. The
-   * request is for each slot, unless the complex is among `perJobComplexes`.
+   * Complex for memory requests, such as `h_vmem` or `mem_free`. Default: none. Requests are per
+   * slot unless the complex is listed in `perJobComplexes`.
    */
   readonly memoryComplex?: string
-  /** The complex that counts graphics processors. */
+  /** Complex that counts GPUs. */
   readonly gpuComplex?: string
-  /** Complexes that count licences. A licence has the name of its complex. */
+  /** Complexes that count licenses. Each license is named after its complex. */
   readonly licenceComplexes?: readonly string[]
   /** Complexes with `consumable JOB`, which are not multiplied by the slots of a task. */
   readonly perJobComplexes?: readonly string[]
-  /** Added to every qsub as they are, for example `-P`, `grid`. */
+  /** Appended unchanged to every qsub command, for example `-P`, `grid`. */
   readonly extraArguments?: readonly string[]
   /**
-   * Whether Grid Engine shows that a task was ended for using too much memory; false when left out.
+   * Whether Grid Engine reports that it killed a task for exceeding its memory limit. Default:
+   * false.
    */
   readonly memoryEnforced?: boolean
 }
@@ -81,7 +80,7 @@ const gridEngineScript: ScriptDialect = {
 }
 
 const graceSecondsDefault = 10
-/** The time between the script's limit and that of Grid Engine, which kills at once. */
+/** Margin between the script's time limit and that of Grid Engine, which kills immediately. */
 const marginSeconds = 10
 
 export function gridEngineDriver(config: GridEngineConfig): BatchDriver {
@@ -96,7 +95,8 @@ export function gridEngineDialect(config: GridEngineConfig): SchedulerDialect {
     ...(config.qmasterPort === undefined ? {} : { SGE_QMASTER_PORT: String(config.qmasterPort) }),
     ...(config.execdPort === undefined ? {} : { SGE_EXECD_PORT: String(config.execdPort) }),
   }
-  // Grid Engine gives no grace time at its own limit, so that limit comes after ours.
+  // Grid Engine has no grace period at its time limit, so that limit must expire after the
+  // script's.
   const afterSeconds = (config.graceSeconds ?? graceSecondsDefault) + marginSeconds
   return {
     kind: 'grid-engine',
@@ -118,11 +118,11 @@ export function gridEngineDialect(config: GridEngineConfig): SchedulerDialect {
       throw failure('qsub', result)
     },
     refuse: (submission, capacity) =>
-      tooLarge(submission, config) ?? beyondNodes(submission, capacity, config.queue),
+      checkRequest(submission, config) ?? beyondNodes(submission, capacity, config.queue),
     query: ({ users }) => ({ argv: ['qstat', '-xml', '-s', 'prs', '-u', users.join(',')] }),
-    readRows: (result) => demand('qstat', result, parseJobs),
+    readRows: (result) => requireParsed('qstat', result, parseJobs),
     async gone(shell, _missing, signal) {
-      // One command for all our jobs: -j takes a pattern, but no list of ids.
+      // Query all gridnode jobs with one command: -j accepts a pattern, but not a list of IDs.
       const result = await shell.run({ argv: ['qacct', '-d', '30', '-j', 'gn-*'] }, signal)
       return result.code === 0 ? parseAccounting(result.stdout) : []
     },
@@ -143,7 +143,7 @@ export function gridEngineDialect(config: GridEngineConfig): SchedulerDialect {
       if (isUnreachable(words) && result.code !== 0) throw failure(kind, result)
       if (/is already|modified hold/.test(words)) return undefined
       if (/does not exist/.test(words)) return undefined
-      // qmod ends with 0 even when it could do nothing.
+      // qmod exits with 0 even if it had no effect.
       if (
         result.code !== 0 ||
         /denied|not restartable|can not be applied|no permission/i.test(words)
@@ -157,7 +157,7 @@ export function gridEngineDialect(config: GridEngineConfig): SchedulerDialect {
         name === undefined ? ['-F', queueResources] : ['-r', '-F', `${queueResources},${name}`]
       const argv = ['qstat', '-f', ...shown, '-u', '*', '-xml']
       const result = await shell.run({ argv }, signal)
-      const seen = demand('qstat', result, (text) => parseQueues(text, config.queue))
+      const seen = requireParsed('qstat', result, (text) => parseQueues(text, config.queue))
       const gpus =
         name !== undefined &&
         parseGpus(
@@ -195,12 +195,15 @@ function abilitiesOf(config: GridEngineConfig): Abilities {
 }
 
 /**
- * Complexes that are load values in a new installation. With a request for one of them, `-w e`
- * finds no queue.
+ * Complexes that are load values in a default installation. If a job requests any of them, `-w e`
+ * finds no suitable queue.
  */
 const loadValues = ['mem_free', 'mem_total', 'virtual_free', 'virtual_total', 'swap_free']
 
-/** With `-w e`, a job that no queue could ever run is refused instead of waiting for ever. */
+/**
+ * Builds the qsub arguments. With `-w e`, a job that no queue can run is rejected instead of
+ * remaining pending indefinitely.
+ */
 function submitArguments(
   submission: Submission,
   config: GridEngineConfig,
@@ -209,7 +212,7 @@ function submitArguments(
   const { tag, tasks, resources } = submission
   const cores = resources.coresPerTask
   const queue = submission.queue ?? config.queue
-  const asked = requests(submission, config, afterSeconds)
+  const requested = requests(submission, config, afterSeconds)
   const { parallelEnvironment } = config
   return [
     '-terse',
@@ -219,7 +222,7 @@ function submitArguments(
     '/bin/sh',
     '-b',
     'n',
-    // No directives: the script contains a user's command.
+    // Disable directives, because the script contains a user's command.
     '-C',
     '',
     '-o',
@@ -231,12 +234,12 @@ function submitArguments(
     '-m',
     'n',
     '-w',
-    asked.some(([name]) => loadValues.includes(name)) ? 'n' : 'e',
-    // If Grid Engine started a task again by itself, it would run twice under one contract.
+    requested.some(([name]) => loadValues.includes(name)) ? 'n' : 'e',
+    // An automatic rerun would execute a task twice under one contract.
     '-r',
     'n',
     '-l',
-    asked.map(([name, value]) => `${name}=${value}`).join(','),
+    requested.map(([name, value]) => `${name}=${value}`).join(','),
     ...(cores > 1 && parallelEnvironment !== undefined
       ? ['-pe', parallelEnvironment, String(cores), '-R', 'y']
       : []),
@@ -270,34 +273,41 @@ function requests(
   return found
 }
 
-/** Why a submission is refused here: Grid Engine would misread the request, or ignore it. */
-function tooLarge({ resources }: Submission, config: GridEngineConfig): SubmitRefusal | undefined {
+/** Rejects a request that Grid Engine would misinterpret or ignore. */
+function checkRequest(
+  { resources }: Submission,
+  config: GridEngineConfig,
+): SubmitRefusal | undefined {
   const { coresPerTask, gpusPerTask = 0, licences = [], chunks } = resources
-  const no = (words: string): SubmitRefusal => ({ reason: 'tooLarge', words })
+  const reject = (words: string): SubmitRefusal => ({ reason: 'tooLarge', words })
   if (coresPerTask > 1 && config.parallelEnvironment === undefined) {
-    return no(`expected 1 core a task, got ${coresPerTask}; no parallel environment is configured`)
+    return reject(
+      `cannot allocate ${coresPerTask} cores per task: no parallel environment is configured, ` +
+        'so the limit is 1',
+    )
   }
   if (chunks && chunks.reduce((sum, chunk) => sum + chunk.nodes, 0) > 1) {
-    return no('expected a task that fits one node; this driver places no task on several')
+    return reject('the Grid Engine driver does not support multi-node tasks')
   }
-  const odd = (complex: string, amount: number): boolean =>
+  const isIndivisible = (complex: string, amount: number): boolean =>
     !(config.perJobComplexes ?? []).includes(complex) && amount % coresPerTask !== 0
   if (gpusPerTask > 0) {
     const { gpuComplex } = config
-    if (gpuComplex === undefined) return no('no complex is configured for graphics processors')
-    if (odd(gpuComplex, gpusPerTask)) {
-      return no(
-        `${gpuComplex} is counted by the slot: ${gpusPerTask} for ${coresPerTask} cores` +
-          ' cannot be asked for; ask for a multiple of the cores',
+    if (gpuComplex === undefined) return reject('no GPU complex is configured')
+    if (isIndivisible(gpuComplex, gpusPerTask)) {
+      return reject(
+        `cannot request ${gpusPerTask} ${gpuComplex} for ${coresPerTask} cores: the complex is ` +
+          'counted per slot; request a multiple of the core count',
       )
     }
   }
   for (const { name, count } of licences) {
-    if (!(config.licenceComplexes ?? []).includes(name)) return no(`no licence ${name} is counted`)
-    if (odd(name, count)) {
-      return no(
-        `${name} is counted by the slot: ${count} for ${coresPerTask} cores cannot be` +
-          ' asked for; ask for a multiple of the cores',
+    if (!(config.licenceComplexes ?? []).includes(name))
+      return reject(`no complex is configured for license ${name}`)
+    if (isIndivisible(name, count)) {
+      return reject(
+        `cannot request ${count} ${name} for ${coresPerTask} cores: the complex is counted per ` +
+          'slot; request a multiple of the core count',
       )
     }
   }
@@ -316,7 +326,7 @@ function offered(seen: Capacity, config: GridEngineConfig, afterSeconds: number)
   }
 }
 
-/** `12`, or `12.1-3 12.7`. Array tasks count from 1. */
+/** Formats the job operands: `12`, or `12.1-3 12.7`. Array task IDs start at 1. */
 function namesOf({ jobId, tasks, positions }: Target): string[] {
   if (positions === 'all' || tasks === 1) return [jobId]
   return formatIndexes(positions.map((position) => position + 1))
@@ -324,9 +334,9 @@ function namesOf({ jobId, tasks, positions }: Target): string[] {
     .map((range) => `${jobId}.${range}`)
 }
 
-function controlCommands(verb: ControlVerb, target: Target): BatchCommand[] {
+function controlCommands(action: ControlVerb, target: Target): BatchCommand[] {
   const names = namesOf(target)
-  switch (verb.kind) {
+  switch (action.kind) {
     case 'hold':
       return [{ argv: ['qhold', ...names] }]
     case 'release':
@@ -335,13 +345,13 @@ function controlCommands(verb: ControlVerb, target: Target): BatchCommand[] {
       return [{ argv: ['qmod', '-sj', ...names] }]
     case 'resume':
       return [{ argv: ['qmod', '-usj', ...names] }]
-    // The job script does both: see batch/job-script.ts.
+    // The job script handles signals and requeues; see batch/job-script.ts.
     default:
       return []
   }
 }
 
-function demand<Read>(
+function requireParsed<Read>(
   program: string,
   result: RunResult,
   read: (text: string) => Read | undefined,

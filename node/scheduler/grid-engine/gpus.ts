@@ -1,12 +1,13 @@
 // Counts the GPUs of a Grid Engine cluster from `qstat -f -r -F COMPLEX -xml`. Pure.
 //
-// qstat shows only what is left of a consumable, so the total adds what running jobs requested.
+// qstat reports only the remaining amount of a consumable, so the requests of running jobs are
+// added to obtain the total.
 
 import { blocks, field } from './output.ts'
 
 export interface GpuComplex {
   readonly name: string
-  /** Whether a request counts once for the job, not once for each slot. */
+  /** Whether a request is counted per job instead of per slot. */
   readonly isPerJob: boolean
 }
 
@@ -16,8 +17,8 @@ export function parseGpus(
   complex: GpuComplex,
   only?: string,
 ): { readonly gpusTotal: number; readonly gpusFree: number } {
-  const wanted = only?.split(',')
-  /** By the owner of the consumable: the cluster, a host or a queue instance. */
+  const selected = only?.split(',')
+  /** Keyed by the owner of the consumable: the cluster, a host or a queue instance. */
   const free = new Map<string, number>()
   const used = new Map<string, number>()
   for (const queue of blocks(text, 'Queue-List')) {
@@ -39,7 +40,7 @@ export function parseGpus(
       requested.reduce((sum, one) => sum + one, used.get(owner) ?? 0),
     )
     const isUsable = !/[cdDEosSu]/.test(field(head, 'state') ?? '')
-    if (isUsable && wanted?.includes(name) !== false) free.set(owner, left.value)
+    if (isUsable && selected?.includes(name) !== false) free.set(owner, left.value)
   }
   const sum = (of: (owner: string, left: number) => number): number =>
     Math.round([...free].reduce((total, [owner, left]) => total + of(owner, left), 0))

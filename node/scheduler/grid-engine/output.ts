@@ -1,7 +1,7 @@
-// Reads the output of Grid Engine's commands. Pure, and tested with captured output of real
-// commands (8.1.9).
+// Parses the output of Grid Engine commands. Pure. Tested against captured output of version 8.1.9.
 //
-// The commands run with TZ=UTC0, because they print times in the caller's zone without naming it.
+// The commands run with TZ=UTC0, because they print times in the caller's time zone without
+// identifying it.
 
 import type { BatchPhase, BatchRow } from '../batch/dialect.ts'
 import { parseIndexes } from '../batch/indexes.ts'
@@ -11,12 +11,12 @@ import { failureOf } from '../batch/shell.ts'
 import { commonNode, type Capacity, type QueueCapacity, type SubmitRefusal } from '../driver.ts'
 import { largestNodes } from '../largest.ts'
 
-/** `-F` of qstat(1) for `parseQueues`. */
+/** Argument of `qstat -F` for `parseQueues`. */
 export const queueResources = 'h_rt,mem_total,mem_free'
 
-/** Rows of our jobs in `qstat -xml`; undefined when it cannot be read. */
+/** Parses the gridnode jobs in `qstat -xml`. Returns undefined for malformed output. */
 export function parseJobs(text: string): BatchRow[] | undefined {
-  if (!isWhole(text)) return undefined
+  if (!isComplete(text)) return undefined
   const rows: BatchRow[] = []
   for (const block of blocks(text, 'job_list')) {
     const tag = tagOfName(field(block, 'JB_name') ?? '')
@@ -34,7 +34,7 @@ export function parseJobs(text: string): BatchRow[] | undefined {
       reason: '',
       endEpochMs: 0,
       exitCode: undefined,
-      // Array tasks count from 1.
+      // Array task IDs start at 1.
       positions: indexes?.map((index) => index - 1),
       startEpochMs: started === undefined ? 0 : parseTime(started),
     })
@@ -43,8 +43,9 @@ export function parseJobs(text: string): BatchRow[] | undefined {
 }
 
 /**
- * Reads the letters of qstat(1): d deletion, E error, h hold, r running, R restarted, s S
- * suspended, t transferring, T threshold, w waiting. Undefined when one is unknown.
+ * Maps the state letters of qstat(1) to a phase: d deletion, E error, h hold, r running, R
+ * restarted, s S suspended, t transferring, T threshold, w waiting. Returns undefined for an
+ * unknown letter.
  */
 export function phaseOf(state: string): BatchPhase | undefined {
   if (!/^[dEhrRsStTwqPN]+$/.test(state)) return undefined
@@ -55,12 +56,15 @@ export function phaseOf(state: string): BatchPhase | undefined {
   return /[wq]/.test(state) ? 'queued' : undefined
 }
 
-/** `qsub -terse`: `12`, or `12.1-8:1` for an array. Other messages come before it. */
+/**
+ * Parses the output of `qsub -terse`: `12`, or `12.1-8:1` for an array. Other messages may precede
+ * it.
+ */
 export function parseSubmitted(text: string): string | undefined {
   return /^(\d{1,15})(?:\.\d+-\d+:\d+)?$/.exec(text.trim().split('\n').at(-1) ?? '')?.[1]
 }
 
-/** The rows of our jobs in `qacct -j`. For each task the last row counts. */
+/** Parses the gridnode jobs in `qacct -j`. The last row of each task takes precedence. */
 export function parseAccounting(text: string): BatchRow[] {
   const rows: BatchRow[] = []
   for (const part of text.split(/^=+$/m)) {
@@ -75,10 +79,10 @@ export function parseAccounting(text: string): BatchRow[] {
     if (tag === undefined || !/^\d{1,15}$/.test(jobId)) continue
     const failed = Number.parseInt(values.get('failed') ?? '0', 10)
     const exitCode = Number.parseInt(values.get('exit_status') ?? '', 10)
-    // 25: requeued, by an operator or by itself. Another row will follow.
+    // 25: requeued by an operator or by the job itself. Another row will follow.
     if (failed === 25 || !Number.isInteger(exitCode) || exitCode < 0) continue
     const index = /^\d{1,8}$/.exec(values.get('taskid') ?? '')?.[0]
-    const words = /^\d+ *: *(.+)$/.exec(values.get('failed') ?? '')?.[1] ?? ''
+    const reason = /^\d+ *: *(.+)$/.exec(values.get('failed') ?? '')?.[1] ?? ''
     const memoryBytesPeak = parseResident(values.get('ru_maxrss') ?? '')
     const startEpochMs = parseTime(values.get('start_time') ?? '')
     const endEpochMs = parseTime(values.get('end_time') ?? '')
@@ -91,7 +95,7 @@ export function parseAccounting(text: string): BatchRow[] {
       exitCode: exitCode & 0xff,
       startEpochMs,
       endEpochMs,
-      ...(overMemory ? { phase: 'memory', reason: '' } : { phase, reason: words }),
+      ...(overMemory ? { phase: 'memory', reason: '' } : { phase, reason }),
       cpuMs: Math.round(Math.min(Number.parseFloat(values.get('cpu') ?? '') || 0, 1e12) * 1_000),
       ...(memoryBytesPeak === undefined ? {} : { memoryBytesPeak }),
     })
@@ -99,38 +103,39 @@ export function parseAccounting(text: string): BatchRow[] {
   return rows
 }
 
-/** `qstat -j`: by job id, why the job is in an error state. */
+/** Parses `qstat -j` into the error reason of each job, keyed by job ID. */
 export function parseReasons(text: string): Map<string, string> {
   const reasons = new Map<string, string>()
   for (const part of text.split(/^=+$/m)) {
     const jobId = /^job_number: +(\d{1,15})$/m.exec(part)?.[1]
-    const words = /^error reason +\d*: +(.+)$/m.exec(part)?.[1]
-    if (jobId !== undefined && words !== undefined) reasons.set(jobId, words.trim())
+    const reason = /^error reason +\d*: +(.+)$/m.exec(part)?.[1]
+    if (jobId !== undefined && reason !== undefined) reasons.set(jobId, reason.trim())
   }
   return reasons
 }
 
 /**
- * Whether a job was ended at a limit before its time was over, with all the memory that it had
- * asked for in use. `h_vmem` is for each slot.
+ * Returns whether a job was killed before its time limit while using all of its requested memory.
+ * `h_vmem` is per slot.
  */
 function isOverMemory(values: ReadonlyMap<string, string>, lastedMs: number): boolean {
-  const asked = (name: string): string =>
+  const requested = (name: string): string =>
     new RegExp(`[ ,]${name}=([^ ,]+)`).exec(values.get('category') ?? '')?.[1] ?? ''
-  const limit = parseSize(asked('h_vmem'))
+  const limit = parseSize(requested('h_vmem'))
   const peak = parseSize(values.get('maxvmem') ?? '')
   return (
     limit !== undefined &&
     peak !== undefined &&
     peak >= limit &&
-    lastedMs < Number(asked('h_rt')) * 1_000
+    lastedMs < Number(requested('h_rt')) * 1_000
   )
 }
 
 /**
- * Reads the codes of sge_status(5). 37 and 44: the master or the node enforced h_rt or h_vmem;
- * `isOverMemory` tells which. 100: the job died of a signal. The script itself never ends by one,
- * so somebody killed it, and Grid Engine kills deleted jobs. Below 26: the job never started.
+ * Maps the codes of sge_status(5) to a phase. 37 and 44: the master or the node enforced h_rt or
+ * h_vmem; `isOverMemory` distinguishes the two. 100: the job died from a signal. The script never
+ * does so on its own, so it was killed externally, which is how Grid Engine deletes jobs. Below 26:
+ * the job never started.
  */
 function phaseOfEnd(failed: number, exitCode: number): BatchPhase {
   if (failed === 0) return 'exited'
@@ -140,15 +145,18 @@ function phaseOfEnd(failed: number, exitCode: number): BatchPhase {
 }
 
 /**
- * Reads `ru_maxrss`, which counts kilobytes. 8.1.9 prints them as if they were bytes (`4.762KB` for
- * a shell), other versions print the bare number.
+ * Parses `ru_maxrss`, which is in kilobytes. Version 8.1.9 formats it as if it were bytes
+ * (`4.762KB` for a shell); other versions print the plain number.
  */
 export function parseResident(text: string): number | undefined {
   const kilobytes = parseSize(text)
   return kilobytes === undefined || kilobytes === 0 ? undefined : Math.round(kilobytes * 1024)
 }
 
-/** `23.541G`, `4.762KB`, `512`; in bytes. Undefined for anything else, such as `-`. */
+/**
+ * Converts a size such as `23.541G`, `4.762KB` or `512` to bytes. Returns undefined for other
+ * input, such as `-`.
+ */
 export function parseSize(text: string): number | undefined {
   const match = /^(\d{1,12}(?:\.\d{1,9})?)([KMGTPkmgtp]?)B?$/.exec(text.trim())
   if (!match) return undefined
@@ -157,7 +165,7 @@ export function parseSize(text: string): number | undefined {
   return Math.min(Math.round(Number(match[1]) * unit ** power), Number.MAX_SAFE_INTEGER)
 }
 
-/** `24:00:00`, `3600`, `INFINITY`; a year and a day stands for no limit. */
+/** Converts `24:00:00`, `3600` or `INFINITY` to seconds. No limit is represented as 366 days. */
 export function parseLimit(text: string): number | undefined {
   if (/^(infinity|none)$/i.test(text.trim())) return 366 * 86_400
   const match = /^(?:(\d{0,6}):(\d{0,6}):)?(\d{1,9})(?:\.\d+)?$/.exec(text.trim())
@@ -166,8 +174,8 @@ export function parseLimit(text: string): number | undefined {
 }
 
 /**
- * `2026-11-20T18:13:08`, `Fri Nov 20 18:13:08 2026`, `11/20/2026 18:13:08`, or `2026-11-20
- * 18:13:08.123456` (qacct of Cluster Scheduler 9); 0 for anything else.
+ * Parses `2026-11-20T18:13:08`, `Fri Nov 20 18:13:08 2026`, `11/20/2026 18:13:08`, or `2026-11-20
+ * 18:13:08.123456` (qacct of Cluster Scheduler 9). Returns 0 for other input.
  */
 function parseTime(text: string): number {
   const bare = text.trim()
@@ -179,7 +187,7 @@ function parseTime(text: string): number {
   return Number.isFinite(epochMs) && epochMs > 0 ? epochMs : 0
 }
 
-interface HostSeen {
+interface HostUsage {
   cores: number
   used: number
   memoryBytes: number
@@ -187,19 +195,19 @@ interface HostSeen {
 }
 
 /**
- * Reads `qstat -f -F … -u '*' -xml`, which has an element for each queue on each host. Queues of
- * one host share its cores: it has as many as its largest queue has slots. `only` (names, separated
- * by commas) leaves out other queues.
+ * Parses `qstat -f -F … -u '*' -xml`, which has one element per queue instance. The queues of a
+ * host share its cores, so its core count is the slot count of its largest queue. `only` restricts
+ * the result to the given comma-separated queues.
  */
 export function parseQueues(text: string, only?: string): Capacity | undefined {
-  if (!isWhole(text)) return undefined
-  const hosts = new Map<string, HostSeen>()
-  const wanted = only?.split(',')
+  if (!isComplete(text)) return undefined
+  const hosts = new Map<string, HostUsage>()
+  const selected = only?.split(',')
   const all = new Map<string, boolean>()
   const queues = new Map<string, { -readonly [K in keyof QueueCapacity]: QueueCapacity[K] }>()
-  for (const whole of blocks(text, 'Queue-List')) {
-    // The fields of the queue come before those of its jobs.
-    const [block = ''] = whole.split('<job_list')
+  for (const element of blocks(text, 'Queue-List')) {
+    // The fields of the queue precede those of its jobs.
+    const [block = ''] = element.split('<job_list')
     const [name = '', host = ''] = (field(block, 'name') ?? '').split('@')
     const slots = count(field(block, 'slots_total'))
     const used = count(field(block, 'slots_used'))
@@ -213,11 +221,12 @@ export function parseQueues(text: string, only?: string): Capacity | undefined {
       walltimeSecondsMax === undefined
     )
       return undefined
-    // a: a load alarm, takes no jobs now. c, d, D, E, o, s, S, u: takes none for a while.
+    // a: load alarm, temporarily not accepting jobs. c, d, D, E, o, s, S, u: unavailable for
+    // longer.
     const state = field(block, 'state') ?? ''
     const total = /[cdDEosSu]/.test(state) ? 0 : slots
     all.set(name, all.get(name) === true || total > 0)
-    if (wanted?.includes(name) === false) continue
+    if (selected?.includes(name) === false) continue
     const free = total === 0 || /[aAC]/.test(state) ? 0 : Math.max(0, total - used - reserved)
     const memoryBytes = total === 0 ? 0 : (parseSize(resource(block, 'mem_total') ?? '') ?? 0)
     const seen = hosts.get(host) ?? { cores: 0, used: 0, memoryBytes, memoryBytesFree: 0 }
@@ -257,9 +266,9 @@ export function parseQueues(text: string, only?: string): Capacity | undefined {
 }
 
 function totals(
-  hosts: readonly HostSeen[],
+  hosts: readonly HostUsage[],
 ): Omit<Capacity, 'queues' | 'tasksQueued' | 'tasksRunning'> {
-  const sum = (of: (host: HostSeen) => number): number =>
+  const sum = (of: (host: HostUsage) => number): number =>
     hosts.reduce((total, host) => total + of(host), 0)
   return {
     coresTotal: sum((host) => host.cores),
@@ -271,28 +280,28 @@ function totals(
   }
 }
 
-/** Tasks of all users. */
+/** Counts the tasks of all users. */
 function parseCounts(text: string): { tasksQueued: number; tasksRunning: number } {
   let [tasksQueued, tasksRunning] = [0, 0]
   for (const block of blocks(text, 'job_list')) {
     const phase = phaseOf(field(block, 'state') ?? '')
     const tasks = field(block, 'tasks')
-    const many = tasks === undefined ? 1 : (parseIndexes(tasks)?.length ?? 1)
-    if (phase === 'running' || phase === 'suspended') tasksRunning += many
-    else if (phase === 'queued' || phase === 'held') tasksQueued += many
+    const taskCount = tasks === undefined ? 1 : (parseIndexes(tasks)?.length ?? 1)
+    if (phase === 'running' || phase === 'suspended') tasksRunning += taskCount
+    else if (phase === 'queued' || phase === 'held') tasksQueued += taskCount
   }
   return { tasksQueued, tasksRunning }
 }
 
-/** Why qsub refuses; undefined when the job may not have reached the scheduler. */
-export function refusalOf(said: string): SubmitRefusal | undefined {
-  const words = said
+/** Classifies a qsub error. Returns undefined if the job may not have reached the scheduler. */
+export function refusalOf(output: string): SubmitRefusal | undefined {
+  const words = output
     .trim()
     .replace(/^Unable to run job: /m, '')
     .replace(/\s*Exiting\.\s*$/, '')
     .replaceAll(/\s*\n\s*/g, '; ')
-  if (isUnreachable(said)) return undefined
-  if (!/unable to run job|denied|rejected|unknown|qsub: |error: /i.test(said)) return undefined
+  if (isUnreachable(output)) return undefined
+  if (!/unable to run job|denied|rejected|unknown|qsub: |error: /i.test(output)) return undefined
   if (/unknown queue|queue .* does not exist|no such queue/i.test(words)) {
     return { reason: 'queueUnknown', words }
   }
@@ -303,15 +312,15 @@ export function refusalOf(said: string): SubmitRefusal | undefined {
   return { reason: 'refused', words }
 }
 
-export function isUnreachable(said: string): boolean {
+export function isUnreachable(output: string): boolean {
   return (
-    failureOf(said) === 'unreachable' ||
-    /commlib|qmaster|gdi request|got send error|got read error|timeout/i.test(said)
+    failureOf(output) === 'unreachable' ||
+    /commlib|qmaster|gdi request|got send error|got read error|timeout/i.test(output)
   )
 }
 
-/** Whether the end element is there, so that nothing was cut off. */
-function isWhole(text: string): boolean {
+/** Checks for the closing element, to detect truncated output. */
+function isComplete(text: string): boolean {
   return /^\s*<\?xml/.test(text) && text.trimEnd().endsWith('</job_info>')
 }
 

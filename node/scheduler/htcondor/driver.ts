@@ -1,10 +1,10 @@
-// Runs tasks on HTCondor by its commands: one condor_submit for a tranche, one condor_q for all
-// tasks, condor_rm, condor_hold, condor_release, condor_suspend, condor_continue,
-// condor_vacate_job, condor_status, condor_history.
+// Implements the HTCondor dialect: one condor_submit per tranche, one condor_q for all tasks, and
+// condor_rm, condor_hold, condor_release, condor_suspend, condor_continue, condor_vacate_job,
+// condor_status and condor_history.
 //
-// HTCondor has no queues and no time limits, and it starts a job again after its machine has
-// failed. So the submission has a policy of its own. Ended jobs stay in the queue for a while,
-// where the query finds them. After that condor_history is asked.
+// HTCondor has no queues or time limits, and it restarts a job whose machine has failed, so each
+// submission carries its own policy. Finished jobs remain in the queue for a short time, where the
+// query finds them. After that the driver queries condor_history.
 
 import { ok, refuse } from '../../../protocol/base/outcome.ts'
 import type { BatchCommand, JobScript, SchedulerDialect, Target } from '../batch/dialect.ts'
@@ -28,17 +28,17 @@ import {
 } from './output.ts'
 
 export interface HtcondorConfig extends BatchConfig {
-  /** CONDOR_CONFIG; HTCondor's own default when left out. */
+  /** CONDOR_CONFIG. If omitted, HTCondor uses its own default. */
   readonly confPath?: string
-  /** The name under which the pool appears as a queue; `condor` when left out. */
+  /** Queue name under which the pool is presented. Default: `condor`. */
   readonly queue?: string
-  /** Lines for every submit description, for example `accounting_group = grid`. */
+  /** Lines added to every submit description, for example `accounting_group = grid`. */
   readonly extraLines?: readonly string[]
-  /** Whether the pool holds jobs that use too much memory; false when left out. */
+  /** Whether the pool puts jobs that exceed their memory limit on hold. Default: false. */
   readonly memoryEnforced?: boolean
-  /** Whether machines have graphics processors (`request_gpus`). */
+  /** Whether the machines have GPUs (`request_gpus`). */
   readonly gpus?: boolean
-  /** Licences, by their names as concurrency limits. */
+  /** Licenses, named after their concurrency limits. */
   readonly licences?: readonly string[]
 }
 
@@ -48,12 +48,14 @@ export function htcondorDriver(config: HtcondorConfig): BatchDriver {
 
 const mebibyte = 1024 * 1024
 /**
- * For how long after the walltime HTCondor waits until it ends a task. The job script should have
- * ended it by then.
+ * Time after the walltime at which HTCondor terminates a task. The job script should have
+ * terminated it by then.
  */
 const slackSeconds = 60
-/** How long an ended job stays in the queue. It counts toward MAX_JOBS_PER_OWNER there. */
-const keepSeconds = 60
+/**
+ * Time for which a finished job remains in the queue, where it counts toward MAX_JOBS_PER_OWNER.
+ */
+const retainSeconds = 60
 
 export function htcondorDialect(config: HtcondorConfig): SchedulerDialect {
   const queue = config.queue ?? 'condor'
@@ -82,8 +84,8 @@ export function htcondorDialect(config: HtcondorConfig): SchedulerDialect {
       const refusal = result.code === 0 ? undefined : refusalOf(result.stderr)
       if (refusal) return refuse(refusal)
       if (result.code !== 0) throw failed('condor_submit', result)
-      const words = `expected a job id of condor_submit, got ${result.stdout.trim().slice(0, 200)}`
-      throw new SchedulerFailure('malformed', words)
+      const message = `no job ID in the output of condor_submit: ${result.stdout.trim().slice(0, 200)}`
+      throw new SchedulerFailure('malformed', message)
     },
     refuse: (submission, capacity) => beyondNodes(submission, capacity, queue),
     query: ({ users, onlyTag }) => ({
@@ -115,15 +117,17 @@ export function htcondorDialect(config: HtcondorConfig): SchedulerDialect {
       throw failed('condor_rm', result)
     },
     control: controlCommands,
-    readControlled(_verb, result) {
+    readControlled(_action, result) {
       if (result.code === 0 || isOver(result.stderr)) return undefined
-      const words = result.stderr.trim().replaceAll('\n', '; ')
-      if (/permission denied/i.test(words)) return { reason: 'refused', words }
-      if (/ not (held|running|in a state)|already/i.test(words)) return { reason: 'state', words }
+      const message = result.stderr.trim().replaceAll('\n', '; ')
+      if (/permission denied/i.test(message)) return { reason: 'refused', words: message }
+      if (/ not (held|running|in a state)|already/i.test(message))
+        return { reason: 'state', words: message }
       throw failed('the command', result)
     },
     async capacity(shell, signal) {
-      // The collector shows a schedd that is gone for another quarter of an hour.
+      // Probe the schedd directly, because the collector still lists it for 15 minutes after it
+      // goes down.
       await shell.ask(
         ['condor_q', '-allusers', '-limit', '1', '-attributes', 'ClusterId', '-json'],
         signal,
@@ -140,7 +144,7 @@ export function htcondorDialect(config: HtcondorConfig): SchedulerDialect {
       if (!capacity) throw unreadable('condor_status', slots)
       const names = config.licences ?? []
       if (names.length === 0) return capacity
-      // The limits of the negotiator count, which mostly runs on another machine.
+      // The limits are those of the negotiator, which usually runs on another machine.
       const settings = names.map((name) => `${name.toUpperCase()}_LIMIT`)
       const argv = ['condor_config_val', '-negotiator', ...settings]
       const counts = parseSettings(settings, await shell.run({ argv }, signal))
@@ -149,7 +153,10 @@ export function htcondorDialect(config: HtcondorConfig): SchedulerDialect {
         ...capacity,
         licences: names.map((name, at) => ({ name, count: counts.get(settings[at]!) ?? 0 })),
         ...(missing.length > 0 && {
-          reasons: [`HTCondor's negotiator has no ${missing.join(', ')}: these licences count 0`],
+          reasons: [
+            `the HTCondor negotiator does not define ${missing.join(', ')}; these licenses are ` +
+              'counted as 0',
+          ],
         }),
       }
     },
@@ -174,7 +181,7 @@ function abilitiesOf(config: HtcondorConfig): Abilities {
     reservations: false,
     gpus: config.gpus ?? false,
     licences: (config.licences ?? []).length > 0,
-    // Only the parallel universe has several machines for a job, and few pools offer it.
+    // Only the parallel universe supports multi-machine jobs, and few pools enable it.
     nodes: false,
     chunks: false,
     accounts: true,
@@ -197,16 +204,16 @@ export function submitFile(
     'executable = /bin/sh',
     'transfer_executable = false',
     `arguments = "${argument(script.path)} $(Process) $(Cluster)"`,
-    // No files are moved, so only machines that share the file system are asked for.
+    // No files are transferred, so only machines that share the file system are matched.
     'initialdir = /',
     'should_transfer_files = NO',
     'output = /dev/null',
     'error = /dev/null',
     'notification = never',
-    // Jobs get the environment of this command. The engine gives it only the inherited variables.
+    // Jobs inherit the environment of this command, which contains only the inherited variables.
     // They are listed by name, because pools may forbid `getenv = true` (SUBMIT_ALLOW_GETENV).
     `getenv = ${inheritedNames(submission, config).join(',')}`,
-    // condor_q shows it in place of the program.
+    // condor_q displays this instead of the program name.
     `description = ${commentOf(submission)}`,
     `+${tagAttribute} = "${tag}"`,
     `+JobBatchName = "${jobNameOf(tag)}"`,
@@ -215,7 +222,7 @@ export function submitFile(
     ...(memoryMebibytes > 0 ? [`request_memory = ${memoryMebibytes}`] : []),
     ...(gpus > 0 ? [`request_gpus = ${gpus}`] : []),
     ...(licenses.length > 0 ? [`concurrency_limits = ${licenses.join(',')}`] : []),
-    // After a task has started, no other machine is searched for. A task that waits again is lost.
+    // A task that has started is never matched again. If it returns to idle, it is lost.
     `requirements = NumJobStarts =?= undefined || NumJobStarts < ${startsAttribute}`,
     'periodic_remove = ' +
       '(JobStatus == 2' +
@@ -224,7 +231,7 @@ export function submitFile(
       ' || (JobStatus == 5 && (HoldReasonCode =?= 34' +
       ' || (HoldReasonCode =?= 21 && HoldReasonSubCode =?= 102)))',
     'leave_in_queue = (JobStatus == 3 || JobStatus == 4)' +
-      ` && time() - EnteredCurrentStatus < ${keepSeconds}`,
+      ` && time() - EnteredCurrentStatus < ${retainSeconds}`,
     ...(submission.guest ? ['priority = -100'] : []),
     ...(config.extraLines ?? []),
     ...(submission.chargeAccount ? [`accounting_group = ${submission.chargeAccount}`] : []),
@@ -233,17 +240,24 @@ export function submitFile(
   ].join('\n')
 }
 
-/** A node that systemd starts as root has no USER of its own, and still sets that of an account. */
+/**
+ * Returns the variable names for `getenv`. A daemon that systemd starts as root has no USER
+ * variable itself, but still sets it for a job account.
+ */
 function inheritedNames({ account }: Submission, config: HtcondorConfig): string[] {
-  const whose = account ? ['HOME', 'USER', 'LOGNAME', 'SHELL'] : []
+  const accountVariables = account ? ['HOME', 'USER', 'LOGNAME', 'SHELL'] : []
   return [
-    ...new Set([...Object.keys(ownEnvironment()), ...whose, ...Object.keys(environmentOf(config))]),
+    ...new Set([
+      ...Object.keys(ownEnvironment()),
+      ...accountVariables,
+      ...Object.keys(environmentOf(config)),
+    ]),
   ]
 }
 
-/** One argument of `arguments`: quoted for HTCondor's syntax, with macros disabled. */
-function argument(word: string): string {
-  const quoted = word.replaceAll("'", "''").replaceAll('"', '""').replaceAll('$', '$(DOLLAR)')
+/** Quotes one argument of `arguments` in HTCondor syntax, with macro expansion disabled. */
+function argument(arg: string): string {
+  const quoted = arg.replaceAll("'", "''").replaceAll('"', '""').replaceAll('$', '$(DOLLAR)')
   return `'${quoted}'`
 }
 
@@ -254,22 +268,25 @@ function constraintOf(users: readonly string[], onlyTag: string | undefined): st
   return `${which} && (${owners.join(' || ')})`
 }
 
-/** The whole cluster, or its jobs one by one. */
+/** Returns the ID of the entire cluster, or the IDs of its selected jobs. */
 function operands({ jobId, positions }: Target): string[] {
   return positions === 'all' ? [jobId] : positions.map((position) => `${jobId}.${position}`)
 }
 
-/** Whether a command complained only of jobs that are gone. */
+/**
+ * Returns whether all errors concern jobs that no longer exist or are already in the requested
+ * state.
+ */
 function isOver(stderr: string): boolean {
   const lines = stderr.split('\n').filter((line) => line.trim() !== '')
   const over = / not found|couldn't find|already marked|already (held|suspended|running)/i
   return lines.length > 0 && lines.every((line) => over.test(line))
 }
 
-function controlCommands(verb: ControlVerb, target: Target): BatchCommand[] {
+function controlCommands(action: ControlVerb, target: Target): BatchCommand[] {
   const ids = operands(target)
   const command = (program: string): BatchCommand[] => [{ argv: [program, ...ids] }]
-  switch (verb.kind) {
+  switch (action.kind) {
     case 'hold':
       return command('condor_hold')
     case 'release':
@@ -281,7 +298,7 @@ function controlCommands(verb: ControlVerb, target: Target): BatchCommand[] {
       ]
     case 'resume':
       return command('condor_continue')
-    // The permission to start again comes first. Otherwise the job's own policy would remove it.
+    // Allow another start first. Otherwise the job's own policy would remove it.
     case 'requeue':
       return [
         ...ids.map((id) => ({ argv: ['condor_qedit', id, startsAttribute, '1000000'] })),

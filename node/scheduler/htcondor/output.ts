@@ -1,5 +1,5 @@
-// Reads the output of HTCondor: the JSON of condor_q, condor_history and condor_status. Pure, and
-// tested with output in the form that its manual and sources show (test/fixtures/htcondor).
+// Parses the JSON output of condor_q, condor_history and condor_status. Pure. Tested against
+// fixtures modeled on the HTCondor manual and source code (test/fixtures/htcondor).
 
 import type { BatchPhase, BatchRow } from '../batch/dialect.ts'
 import { requireSuccess, unreadable } from '../batch/shell.ts'
@@ -9,14 +9,14 @@ import type { RunResult } from '../processes/exec.ts'
 
 export type Ad = Readonly<Record<string, unknown>>
 
-/** Our attribute in a job's ClassAd: the tranche. */
+/** Custom ClassAd attribute that contains the job's tranche tag. */
 export const tagAttribute = 'GridnodeTranche'
-/** How often the job may start. A requeue raises it. */
+/** Maximum number of starts of the job. A requeue raises it. */
 export const startsAttribute = 'GridnodeStarts'
-/** The job was suspended by our own command, so the time counts as used. */
+/** Set if the driver suspended the job, in which case the suspended time is charged. */
 export const suspendedAttribute = 'GridnodeSuspended'
 
-/** `-attributes` of condor_q and condor_history. */
+/** Argument of `-attributes` for condor_q and condor_history. */
 export const jobAttributes = [
   'ClusterId',
   'ProcId',
@@ -48,17 +48,19 @@ export const jobAttributes = [
 export const slotAttributes =
   'Name,Machine,SlotType,State,Cpus,TotalSlotCpus,Memory,TotalSlotMemory,GPUs,TotalSlotGPUs'
 
-/** No output is an empty list. Undefined for anything but a list of ClassAds. */
+/**
+ * Parses a list of ClassAds. Empty output is an empty list. Returns undefined for any other input.
+ */
 export function parseAds(text: string): Ad[] | undefined {
   if (text.trim() === '') return []
-  let whole: unknown
+  let parsed: unknown
   try {
-    whole = JSON.parse(text)
+    parsed = JSON.parse(text)
   } catch {
     return undefined
   }
-  if (!Array.isArray(whole)) return undefined
-  const ads = whole as unknown[]
+  if (!Array.isArray(parsed)) return undefined
+  const ads = parsed as unknown[]
   const isAd = (value: unknown): value is Ad => typeof value === 'object' && value !== null
   return ads.every(isAd) ? ads : undefined
 }
@@ -73,7 +75,7 @@ function textAt(ad: Ad, name: string): string {
   return typeof value === 'string' ? value : ''
 }
 
-/** The rows of our jobs; undefined when one of ours cannot be read. */
+/** Parses the rows of gridnode jobs. Returns undefined if any of them is malformed. */
 export function parseJobs(text: string): BatchRow[] | undefined {
   const ads = parseAds(text)
   if (!ads) return undefined
@@ -120,24 +122,31 @@ function measures(
   }
 }
 
-/** HTCondor itself would name the whole expression of our periodic_remove. */
+/**
+ * Returns the hold or removal reason. HTCondor's own reason would quote the entire periodic_remove
+ * expression.
+ */
 function reasonOf(ad: Ad, phase: BatchPhase): string {
   const removed = textAt(ad, 'RemoveReason')
   const held = textAt(ad, 'HoldReason') || textAt(ad, 'LastHoldReason')
   if (!isByPolicy(ad)) return removed || textAt(ad, 'HoldReason')
-  if (phase === 'lost') return 'HTCondor would have started it a second time'
+  if (phase === 'lost') return 'HTCondor would have restarted the task'
   return phase === 'memory' ? held : ''
 }
 
-/** For how long the site had suspended it, for example for the owner of the machine. */
+/**
+ * Returns the time for which the site suspended the job, for example in favor of the machine's
+ * owner.
+ */
 function suspendedSeconds(ad: Ad): number {
   if (ad[suspendedAttribute] === true) return 0
-  // The sum has that of earlier runs, too. Of a run that was removed there is no other.
+  // The cumulative value includes earlier runs, but it is the only value available for a removed
+  // job.
   const isCompleted = numberAt(ad, 'CompletionDate') > 0
   return numberAt(ad, isCompleted ? 'CommittedSuspensionTime' : 'CumulativeSuspensionTime')
 }
 
-/** JobStatus, in the manual's appendix of job status codes. */
+/** JobStatus values, from the manual's appendix of job status codes. */
 const statuses = {
   idle: 1,
   running: 2,
@@ -148,12 +157,12 @@ const statuses = {
   suspended: 7,
 } as const
 
-/** HoldReasonCode: by condor_hold, submitted so, waiting for its input. */
-const waitsWhile = [1, 15, 16]
+/** HoldReasonCode values of ordinary job holds: condor_hold, submitted on hold, spooling input. */
+const ordinaryHoldCodes = [1, 15, 16]
 
 /**
- * Whether a job is, or with `Last` was, held for using too much memory. Code 34 is the limit of its
- * control group. 21 is a policy of the machine, with 102 for HOLD_IF_MEMORY_EXCEEDED.
+ * Returns whether a job is (or, with `Last`, was) held for exceeding its memory limit. Code 34 is
+ * the cgroup limit. Code 21 is a machine policy, with subcode 102 for HOLD_IF_MEMORY_EXCEEDED.
  */
 function isOverMemory(ad: Ad, which: '' | 'Last' = ''): boolean {
   const code = numberAt(ad, `${which}HoldReasonCode`)
@@ -172,11 +181,11 @@ function phaseOf(ad: Ad): BatchPhase | undefined {
     case statuses.completed:
       return 'exited'
     case statuses.held:
-      if (waitsWhile.includes(numberAt(ad, 'HoldReasonCode'))) return 'held'
+      if (ordinaryHoldCodes.includes(numberAt(ad, 'HoldReasonCode'))) return 'held'
       return isOverMemory(ad) ? 'memory' : 'stuck'
     case statuses.removed:
-      // While a machine is named, its processes are still being ended.
-      return textAt(ad, 'RemoteHost') === '' ? whyRemoved(ad) : 'running'
+      // While RemoteHost is set, the job's processes are still being terminated.
+      return textAt(ad, 'RemoteHost') === '' ? removedPhase(ad) : 'running'
     default:
       return undefined
   }
@@ -186,9 +195,12 @@ function isByPolicy(ad: Ad): boolean {
   return /PeriodicRemove/i.test(textAt(ad, 'RemoveReason'))
 }
 
-/** By our own periodic_remove (driver.ts), or by a person. */
-function whyRemoved(ad: Ad): BatchPhase {
-  // condor_rm of a whole cluster also removes those of its jobs that had ended.
+/**
+ * Returns the phase of a job that was removed by the driver's periodic_remove (driver.ts) or by a
+ * user.
+ */
+function removedPhase(ad: Ad): BatchPhase {
+  // condor_rm on an entire cluster also removes its completed jobs.
   if (ad['LastJobStatus'] === statuses.completed) return 'exited'
   if (!isByPolicy(ad)) return 'cancelled'
   switch (ad['LastJobStatus']) {
@@ -205,18 +217,18 @@ function whyRemoved(ad: Ad): BatchPhase {
   }
 }
 
-/** `condor_submit -terse`: `12.0 - 12.3`. */
+/** Parses the output of `condor_submit -terse`: `12.0 - 12.3`. */
 export function parseSubmitted(text: string): string | undefined {
   return /^(\d+)\.\d+ - \1\.\d+\s*$/m.exec(text)?.[1]
 }
 
 const mebibyte = 1024 * 1024
-/** Stands for HTCondor's missing time limits: a year and a day. */
-const endless = 366 * 86_400
+/** HTCondor has no time limits, which is represented as 366 days. */
+const unlimitedSeconds = 366 * 86_400
 
 /**
- * Reads the slots of `condor_status` and the schedulers of `condor_status -schedd`. A divisible
- * slot shows what is left of it. The slots that were made of it are part of its total.
+ * Parses the slots of `condor_status` and the schedds of `condor_status -schedd`. A partitionable
+ * slot reports its remaining resources. Its dynamic slots are included in its total.
  */
 export function parseCapacity(
   slotText: string,
@@ -242,7 +254,7 @@ export function parseCapacity(
     gpusTotal += numberAt(slot, divided ? 'TotalSlotGPUs' : 'GPUs')
     gpusFree += free ? numberAt(slot, 'GPUs') : 0
     memoryFree += free ? numberAt(slot, 'Memory') * mebibyte : 0
-    // One task takes one slot, so the largest slot is the most that a machine can give.
+    // A task occupies one slot, so the largest slot determines a machine's maximum task size.
     const machine = textAt(slot, 'Machine')
     const known = machines.get(machine) ?? { cores: 0, memory: 0 }
     machines.set(machine, {
@@ -250,15 +262,15 @@ export function parseCapacity(
       memory: Math.max(known.memory, memory),
     })
   }
-  const most = [...machines.values()]
-  const nodes = most.map(({ cores, memory }) => ({ cores, memoryBytes: memory }))
+  const sizes = [...machines.values()]
+  const nodes = sizes.map(({ cores, memory }) => ({ cores, memoryBytes: memory }))
   const queue: QueueCapacity = {
     name: queueName,
     coresTotal,
     coresFree,
-    walltimeSecondsMax: endless,
-    memoryBytesPerNodeMax: Math.max(0, ...most.map(({ memory }) => memory)),
-    coresPerNodeMax: Math.max(0, ...most.map(({ cores }) => cores)),
+    walltimeSecondsMax: unlimitedSeconds,
+    memoryBytesPerNodeMax: Math.max(0, ...sizes.map(({ memory }) => memory)),
+    coresPerNodeMax: Math.max(0, ...sizes.map(({ cores }) => cores)),
     nodes: largestNodes(nodes),
   }
   return {
@@ -277,8 +289,8 @@ export function parseCapacity(
 }
 
 /**
- * Reads the values of `condor_config_val -negotiator NAMES`, one a line in their order. A name
- * without a value has `Not defined` there.
+ * Parses the output of `condor_config_val -negotiator NAMES`: one value per line, in argument
+ * order, or `Not defined`.
  */
 export function parseSettings(
   names: readonly string[],
@@ -293,19 +305,19 @@ export function parseSettings(
   return new Map(values)
 }
 
-/** How condor_submit begins its message if the schedd did not answer. */
-const away =
+/** Matches the start of condor_submit's message when the schedd did not respond. */
+const unreachableText =
   /^(failed to connect|can't (find|connect)|unable to |(cedar|secman|authenticate|daemon):\d)/im
 const uncommitted = /^Failed to commit job submission into the queue\.\s*/m
 
 /**
- * Why condor_submit refuses; undefined when that is not clear. A schedd that refuses to commit a
- * submission gives a reason. Without a reason its answer was lost.
+ * Classifies a condor_submit error. Returns undefined if the outcome is ambiguous. A schedd that
+ * rejects a commit states a reason, so a missing reason means that its response was lost.
  */
 export function refusalOf(stderr: string): SubmitRefusal | undefined {
   const plain = stderr.replaceAll(/^ERROR: /gm, '').trim()
   const words = plain.replace(uncommitted, '').replaceAll(/\s*\n\s*/g, '; ')
-  if (words === '' || away.test(plain)) return undefined
+  if (words === '' || unreachableText.test(plain)) return undefined
   if (/would exceed|MAX_JOBS/i.test(words)) return { reason: 'full', words }
   return { reason: 'refused', words }
 }

@@ -1,9 +1,9 @@
-// Runs tasks on IBM Spectrum LSF by its commands: one bsub for a tranche, one bjobs for all tasks,
-// bkill, bstop, bresume, brequeue, bacct, bhosts, bqueues, lshosts. Written against the command
-// reference of LSF 10.1; needs `bjobs -json`, so Fix Pack 2 or later.
+// Implements the IBM Spectrum LSF dialect: one bsub per tranche, one bjobs for all tasks, and
+// bkill, bstop, bresume, brequeue, bacct, bhosts, bqueues and lshosts. Based on the LSF 10.1
+// command reference. Requires `bjobs -json`, that is, Fix Pack 2 or later.
 //
-// LSF counts run limits in minutes, and array indexes from 1. A job script is a file that is run by
-// its path. In a script on standard input, bsub would read every line that begins with #BSUB.
+// LSF run limits are in minutes, and array indexes start at 1. The job script is passed by path,
+// because bsub would parse every line that starts with #BSUB in a script on standard input.
 
 import { ok, refuse } from '../../../protocol/base/outcome.ts'
 import { withAccount } from '../batch/charge-account.ts'
@@ -47,19 +47,19 @@ import {
 } from './output.ts'
 
 export interface LsfConfig extends BatchConfig {
-  /** The directory of lsf.conf (LSF_ENVDIR); LSF's own default when left out. */
+  /** Directory of lsf.conf (LSF_ENVDIR). If omitted, LSF uses its own default. */
   readonly confDirectory?: string
-  /** The queues for tasks that name none, separated by commas; LSF's default when left out. */
+  /** Comma-separated default queues. If omitted, LSF's default queues are used. */
   readonly queue?: string
-  /** Added to every bsub as they are, for example `-P`, `grid`. */
+  /** Appended unchanged to every bsub command, for example `-P`, `grid`. */
   readonly extraArguments?: readonly string[]
-  /** Whether LSF ends jobs that use too much memory; false when left out. */
+  /** Whether LSF kills jobs that exceed their memory limit. Default: false. */
   readonly memoryEnforced?: boolean
-  /** Whether memory is reserved for each slot (RESOURCE_RESERVE_PER_TASK) instead of each host. */
+  /** Whether memory is reserved per slot (RESOURCE_RESERVE_PER_TASK) instead of per host. */
   readonly memoryPerSlot?: boolean
-  /** Whether hosts have graphics processors that LSF manages (`-gpu`). */
+  /** Whether the hosts have GPUs that LSF manages (`-gpu`). */
   readonly gpus?: boolean
-  /** Licences, by their names as shared resources. */
+  /** Licenses, named after their shared resources. */
   readonly licences?: readonly string[]
 }
 
@@ -79,7 +79,7 @@ export function lsfDialect(config: LsfConfig): SchedulerDialect {
     title: 'LSF',
     queue: config.queue,
     abilities: abilitiesOf(config),
-    // Without a number of tries, the commands wait for ever for a daemon that is down.
+    // Without a retry limit, the commands wait indefinitely for an LSF daemon that is down.
     environment: { ...submitEnvironment, LC_ALL: 'C', TZ: 'UTC', LSB_NTRIES: '1' },
     submitEnvironment: { ...submitEnvironment, LSB_NTRIES: '1' },
     script: {
@@ -122,7 +122,7 @@ export function lsfDialect(config: LsfConfig): SchedulerDialect {
       return rows
     },
     async gone(shell, missing, signal) {
-      const ids = missing.flatMap((job) => operands({ ...job, resources: nothing }))
+      const ids = missing.flatMap((job) => operands({ ...job, resources: placeholderResources }))
       const argv = ['bacct', '-l', '-UF', '-u', 'all', ...ids]
       const result = await shell.run({ argv }, signal)
       return result.code === 0 ? parseAccounting(result.stdout) : []
@@ -133,10 +133,10 @@ export function lsfDialect(config: LsfConfig): SchedulerDialect {
       throw failure('bkill', result)
     },
     control: controlCommands,
-    readControlled: controlled,
+    readControlled,
     async capacity(shell, signal) {
       const fields = config.gpus === true ? `${hostFields} ${hostGpuFields}` : hostFields
-      // Without -X, a condensed group of hosts counts as one host.
+      // Without -X, a condensed host group is reported as a single host.
       const hostText = await shell.ask(['bhosts', '-X', '-o', fields, '-json'], signal)
       const hosts = parseHosts(hostText)
       if (!hosts) throw unreadable('bhosts', hostText)
@@ -149,22 +149,24 @@ export function lsfDialect(config: LsfConfig): SchedulerDialect {
         names.length === 0 ? new Map<string, number>() : await sharedResources(shell, signal)
       const missing = names.filter((name) => !shared.has(name))
       const byDefault = queues.filter(({ isDefault }) => isDefault).map(({ name }) => name)
-      const wanted =
+      const selected =
         config.queue ?? defaultQueue(byDefault.join(',') || undefined, config.extraArguments)
       const usable = hosts.filter((host) => host.usable)
       const sum = (of: (host: (typeof usable)[number]) => number): number =>
         usable.reduce((total, host) => total + of(host), 0)
-      const reasons = queueReasons('LSF', wanted, queues)
+      const reasons = queueReasons('LSF', selected, queues)
       if (missing.length > 0) {
-        reasons.push(`LSF has no shared resource ${missing.join(', ')}: these licences count 0`)
+        reasons.push(
+          `LSF has no shared resource ${missing.join(', ')}; these licenses are counted as 0`,
+        )
       }
       return {
         ...(reasons.length > 0 && { reasons }),
         coresTotal: sum(({ cores }) => cores),
         coresFree: sum(({ cores, coresBusy }) => Math.max(0, cores - coresBusy)),
         memoryBytesTotal: sum(({ name }) => memory.get(name) ?? 0),
-        // Only lsload has the memory in use, and only for the moment. So the share of idle slots is
-        // used instead.
+        // Only lsload reports memory usage, and only as a snapshot, so estimate it from the
+        // fraction of idle slots.
         memoryBytesFree: sum(({ name, cores, coresBusy }) =>
           Math.floor(
             ((memory.get(name) ?? 0) * Math.max(0, cores - coresBusy)) / Math.max(1, cores),
@@ -184,7 +186,7 @@ export function lsfDialect(config: LsfConfig): SchedulerDialect {
         queues: queues
           .filter(
             ({ usable: open, name }) =>
-              open && (wanted === undefined || wanted.split(',').includes(name)),
+              open && (selected === undefined || selected.split(',').includes(name)),
           )
           .map((queue) => queueCapacity(queue, hosts, memory)),
       }
@@ -193,8 +195,8 @@ export function lsfDialect(config: LsfConfig): SchedulerDialect {
 }
 
 /**
- * All are asked for: the command fails if it is given a name that LSF does not know. It also fails
- * where there are none.
+ * Queries all shared resources, because the command fails on a name that LSF does not know. It also
+ * fails if there are no shared resources.
  */
 async function sharedResources(
   shell: BatchShell,
@@ -205,7 +207,7 @@ async function sharedResources(
   return parseShared(result.stdout)
 }
 
-const nothing = { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 1 }
+const placeholderResources = { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 1 }
 
 function abilitiesOf(config: LsfConfig): Abilities {
   return {
@@ -247,21 +249,21 @@ export function submitArguments(
     '/dev/null',
     '-cwd',
     '/',
-    // If LSF started a task again by itself, it would run twice under one contract.
+    // An automatic rerun would execute a task twice under one contract.
     '-rn',
-    ...needs(resources, config),
+    ...resourceArguments(resources, config),
     '-W',
     String(Math.ceil(resources.walltimeSeconds / 60)),
-    // Here several queues are separated by blanks.
+    // bsub expects multiple queues to be separated by spaces.
     ...(queue === undefined ? [] : ['-q', queue.replaceAll(',', ' ')]),
     ...withAccount(config.extraArguments, '-P', submission),
-    // LSF joins the arguments and gives them to a shell.
+    // LSF joins the arguments and passes them to a shell.
     '/bin/sh',
     quote(script.path),
   ]
 }
 
-function needs(resources: Submission['resources'], config: LsfConfig): string[] {
+function resourceArguments(resources: Submission['resources'], config: LsfConfig): string[] {
   const chunks = resources.chunks ?? [
     {
       nodes: 1,
@@ -279,14 +281,14 @@ function needs(resources: Submission['resources'], config: LsfConfig): string[] 
     const text = memory > 0 ? `rusage[mem=${memory}MB] ${span}` : span
     return chunks.length === 1 ? text : `${nodes * coresPerNode}*{${text}}`
   })
-  const most = Math.max(...chunks.map(({ memoryBytesPerNode }) => memoryBytesPerNode))
+  const memoryBytesMax = Math.max(...chunks.map(({ memoryBytesPerNode }) => memoryBytesPerNode))
   const gpus = Math.max(...chunks.map(({ gpusPerNode }) => gpusPerNode))
   return [
     '-n',
     String(slots),
     '-R',
     parts.join('+'),
-    ...(most > 0 ? ['-M', `${Math.ceil(most / mebibyte)}MB`] : []),
+    ...(memoryBytesMax > 0 ? ['-M', `${Math.ceil(memoryBytesMax / mebibyte)}MB`] : []),
     ...(gpus > 0 ? ['-gpu', `num=${gpus}`] : []),
     ...(resources.licences ?? []).flatMap(({ name, count }) => ['-R', `rusage[${name}=${count}]`]),
   ]
@@ -298,22 +300,24 @@ function readSubmitted(result: RunResult): ReturnType<SchedulerDialect['readSubm
   const refusal = refusalOf(result.stderr)
   if (refusal) return refuse(refusal)
   if (result.code !== 0) throw failure('bsub', result)
-  const words = `expected a job id of bsub, got ${result.stdout.trim().slice(0, 200)}`
-  throw new SchedulerFailure('malformed', words)
+  const message = `no job ID in the output of bsub: ${result.stdout.trim().slice(0, 200)}`
+  throw new SchedulerFailure('malformed', message)
 }
 
 function failure(program: string, result: RunResult): SchedulerFailure {
-  const said = `${program} failed: ${result.stderr.trim() || `exit code ${result.code}`}`
-  return isAway(result.stderr) ? new SchedulerFailure('unreachable', said) : failed(program, result)
+  const message = `${program} failed: ${result.stderr.trim() || `exit code ${result.code}`}`
+  return isAway(result.stderr)
+    ? new SchedulerFailure('unreachable', message)
+    : failed(program, result)
 }
 
-/** `12`, or `12[1-2,5]` with LSF's own numbers. */
+/** Formats the job operands: `12`, or `12[1-2,5]` with LSF's one-based indexes. */
 function operands({ jobId, tasks, positions }: Target): string[] {
   if (positions === 'all' || tasks === 1) return [jobId]
   return [`${jobId}[${formatIndexes(positions.map((position) => position + 1))}]`]
 }
 
-/** Whether a command complained only of jobs that have ended. */
+/** Returns whether all errors concern jobs that have already finished. */
 function isOver(stderr: string): boolean {
   const lines = stderr.split('\n').filter((line) => line.trim() !== '')
   return (
@@ -322,13 +326,13 @@ function isOver(stderr: string): boolean {
   )
 }
 
-function controlCommands(verb: ControlVerb, target: Target): BatchCommand[] {
-  // For a whole array, LSF would hold the waiting jobs and suspend the running ones at once. So
-  // every index is named.
+function controlCommands(action: ControlVerb, target: Target): BatchCommand[] {
+  // On an entire array, LSF would both hold the pending jobs and suspend the running jobs, so list
+  // every index explicitly.
   const { tasks, positions } = target
   const all = Array.from({ length: tasks }, (_, position) => position)
   const named = operands({ ...target, positions: positions === 'all' ? all : positions })
-  switch (verb.kind) {
+  switch (action.kind) {
     case 'hold':
     case 'suspend':
       return [{ argv: ['bstop', ...named] }]
@@ -342,7 +346,7 @@ function controlCommands(verb: ControlVerb, target: Target): BatchCommand[] {
   }
 }
 
-function controlled(_verb: ControlVerb, result: RunResult): ControlRefusal | undefined {
+function readControlled(_action: ControlVerb, result: RunResult): ControlRefusal | undefined {
   if (result.code === 0 || isOver(result.stderr)) return undefined
   const words = result.stderr.trim().replaceAll('\n', '; ')
   if (/permission|not allowed/i.test(words)) return { reason: 'refused', words }

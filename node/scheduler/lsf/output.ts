@@ -1,14 +1,14 @@
-// Reads the output of LSF. Pure, and tested with output in the form that its command reference
-// shows (test/fixtures/lsf).
+// Parses the output of LSF commands. Pure. Tested against fixtures modeled on the LSF command
+// reference (test/fixtures/lsf).
 //
-// Times of day come without a year and often without seconds. They are used only where they are
-// precise enough; the records of the job scripts are better.
+// LSF prints timestamps without a year and often without seconds. They are used only where they are
+// precise enough; the records of the job scripts are more accurate.
 
 import type { BatchPhase, BatchRow } from '../batch/dialect.ts'
 import type { QueueCapacity, SubmitRefusal } from '../driver.ts'
 import { largestNodes } from '../largest.ts'
 
-/** `-o` of bjobs. */
+/** Fields for `bjobs -o`. */
 export const jobFields = [
   'jobid',
   'jobindex',
@@ -28,18 +28,19 @@ export const hostGpuFields = 'ngpus ngpus_alloc'
 type LsfRecord = Readonly<Record<string, string>>
 
 /**
- * The RECORDS of `-json`; undefined for any other output. Messages about waiting may come first.
+ * Parses the RECORDS of `-json` output, which may be preceded by messages about waiting. Returns
+ * undefined for any other output.
  */
 export function parseRecords(text: string): LsfRecord[] | undefined {
   const from = text.indexOf('{')
-  let whole: unknown
+  let parsed: unknown
   try {
-    whole = JSON.parse(text.slice(from))
+    parsed = JSON.parse(text.slice(from))
   } catch {
     return undefined
   }
-  if (typeof whole !== 'object' || whole === null || !('RECORDS' in whole)) return undefined
-  const { RECORDS: records } = whole
+  if (typeof parsed !== 'object' || parsed === null || !('RECORDS' in parsed)) return undefined
+  const { RECORDS: records } = parsed
   if (!Array.isArray(records)) return undefined
   const found: LsfRecord[] = []
   for (const record of records as unknown[]) {
@@ -51,7 +52,7 @@ export function parseRecords(text: string): LsfRecord[] | undefined {
   return found
 }
 
-/** The rows of our jobs; undefined when one of ours cannot be read. */
+/** Parses the rows of gridnode jobs. Returns undefined if any of them is malformed. */
 export function parseJobs(text: string): BatchRow[] | undefined {
   const records = parseRecords(text)
   if (!records) return undefined
@@ -59,7 +60,7 @@ export function parseJobs(text: string): BatchRow[] | undefined {
   for (const record of records) {
     const tag = /^gn-([0-9a-f]{16})(?:\[[\d,:-]+\])?$/.exec(record['JOB_NAME'] ?? '')?.[1]
     if (tag === undefined) continue
-    // `12[3]` in some versions. In others the index is a field of its own.
+    // Some versions print `12[3]`; others have a separate field for the index.
     const id = /^(\d+)(?:\[(\d+)\])?$/.exec(record['JOBID'] ?? '')
     const index = Number(id?.[2] ?? record['JOBINDEX'] ?? 0)
     const phase = phaseOf(record)
@@ -86,16 +87,16 @@ function measures(
   const code = record['EXIT_CODE'] ?? ''
   const cpuMs = parseSeconds(record['CPU_USED'] ?? '')
   const memoryBytesPeak = parseBytes(record['MAX_MEM'] ?? '')
-  const waits = phase === 'queued' || phase === 'held'
+  const isPending = phase === 'queued' || phase === 'held'
   return {
     exitCode: /^\d{1,3}$/.test(code) ? Number(code) : state === 'DONE' ? 0 : undefined,
-    reason: (waits ? record['PEND_REASON'] : record['EXIT_REASON']) ?? '',
+    reason: (isPending ? record['PEND_REASON'] : record['EXIT_REASON']) ?? '',
     ...(ended && cpuMs > 0 ? { cpuMs } : {}),
     ...(ended && memoryBytesPeak > 0 ? { memoryBytesPeak } : {}),
   }
 }
 
-/** JOB STATUS of bjobs(1). */
+/** Maps the JOB STATUS values of bjobs(1) to a phase. */
 function phaseOf(record: LsfRecord): BatchPhase | undefined {
   switch (record['STAT']) {
     case 'PEND':
@@ -104,7 +105,7 @@ function phaseOf(record: LsfRecord): BatchPhase | undefined {
       return 'queued'
     case 'PSUSP':
       return 'held'
-    // UNKWN and ZOMBI: its host does not answer. The job may well run.
+    // UNKWN and ZOMBI: the execution host is not responding, but the job may still be running.
     case 'RUN':
     case 'UNKWN':
     case 'ZOMBI':
@@ -122,15 +123,15 @@ function phaseOf(record: LsfRecord): BatchPhase | undefined {
 }
 
 /**
- * Reads the termination reasons of bacct(1), bhist(1) and bjobs(1). Jobs that LSF or its
- * administrator ended for reasons of the site are lost, and so placed again: preemption, load,
- * closed windows, limits of a queue, hosts that were reclaimed or crashed.
+ * Maps the termination reasons of bacct(1), bhist(1) and bjobs(1) to a phase. Jobs that LSF or its
+ * administrator terminated for site reasons are reported as lost, so that they are placed again:
+ * preemption, load, closed run windows, queue limits, and reclaimed or crashed hosts.
  */
 export function endOf(reason: string, exitCode: string): BatchPhase {
   const name = /\bTERM_\w+/.exec(reason)?.[0]
   switch (name) {
     case undefined:
-      // It was killed while it waited: there is no reason and no code.
+      // A job that was killed while pending has neither a reason nor an exit code.
       return exitCode === '' ? 'cancelled' : 'exited'
     case 'TERM_RUNLIMIT':
       return 'walltime'
@@ -149,7 +150,7 @@ export function endOf(reason: string, exitCode: string): BatchPhase {
   }
 }
 
-/** `0.1 second(s)`, or `00:01:30` with -hms; milliseconds. */
+/** Converts `0.1 second(s)`, or `00:01:30` with -hms, to milliseconds. */
 export function parseSeconds(text: string): number {
   const plain = /^([\d.]+) *sec/.exec(text)
   if (plain) return Math.round(Number(plain[1]) * 1_000) || 0
@@ -166,20 +167,20 @@ const units: Readonly<Record<string, number>> = {
   t: 2 ** 40,
 }
 
-/** `3 Mbytes`, `5.2 Gbytes`, `64G`, `2048M`; 0 when it is none. */
+/** Converts `3 Mbytes`, `5.2 Gbytes`, `64G` or `2048M` to bytes. Returns 0 for other input. */
 export function parseBytes(text: string): number {
   const match = /^([\d.]+) *([KMGT]?)(?:B|bytes)?$/i.exec(text.trim())
   return match ? Math.round(Number(match[1]) * (units[(match[2] ?? '').toLowerCase()] ?? 1)) : 0
 }
 
-/** `Job <12> is submitted to …`, perhaps after messages of the site. */
+/** Parses `Job <12> is submitted to …`, which may be preceded by site-specific messages. */
 export function parseSubmitted(text: string): string | undefined {
   return /^Job <(\d+)> is submitted to/m.exec(text)?.[1]
 }
 
 /**
- * Reads the blocks of `bacct -l -UF`. An exit without a reason has no code, so the records of the
- * job scripts are needed.
+ * Parses the blocks of `bacct -l -UF`. An exit without a reason has no exit code, so the records of
+ * the job scripts are required.
  */
 export function parseAccounting(text: string): BatchRow[] {
   const rows: BatchRow[] = []
@@ -189,8 +190,8 @@ export function parseAccounting(text: string): BatchRow[] {
     const end = /: Completed <(done|exit)>(?:; ([^\n]*?))?[.;]?$/m.exec(block)
     if (!id?.[1] || tag === undefined || !end) continue
     const reason = end[2] ?? ''
-    const began = /: (?:\[\d+\] )?(?:dispatched|started) /i.test(block)
-    const phase = end[1] === 'done' ? 'exited' : endOf(reason, began ? '1' : '')
+    const hasStarted = /: (?:\[\d+\] )?(?:dispatched|started) /i.test(block)
+    const phase = end[1] === 'done' ? 'exited' : endOf(reason, hasStarted ? '1' : '')
     rows.push({
       tag,
       jobId: id[1],
@@ -214,7 +215,7 @@ export interface LsfHost {
   readonly gpusBusy: number
 }
 
-/** `bhosts -json`; undefined for any other output. */
+/** Parses `bhosts -json`. Returns undefined for any other output. */
 export function parseHosts(text: string): LsfHost[] | undefined {
   return parseRecords(text)?.map((record) => ({
     name: record['HOST_NAME'] ?? '',
@@ -226,7 +227,7 @@ export function parseHosts(text: string): LsfHost[] | undefined {
   }))
 }
 
-/** `lshosts -w`: the memory of each host. */
+/** Parses `lshosts -w` into the memory size of each host. */
 export function parseMemory(text: string): Map<string, number> {
   const found = new Map<string, number>()
   const [head = '', ...lines] = text.split('\n')
@@ -240,7 +241,7 @@ export function parseMemory(text: string): Map<string, number> {
   return found
 }
 
-/** `bhosts -s`: the number of each shared resource, at all places together. */
+/** Parses `bhosts -s` into the amount of each shared resource, summed over all locations. */
 export function parseShared(text: string): Map<string, number> {
   const found = new Map<string, number>()
   for (const line of text.split('\n').slice(1)) {
@@ -252,7 +253,7 @@ export function parseShared(text: string): Map<string, number> {
 
 export interface LsfQueue {
   readonly name: string
-  /** LSF chooses among these for a job that names no queue. */
+  /** LSF selects among the default queues for a job that specifies no queue. */
   readonly isDefault: boolean
   readonly usable: boolean
   readonly walltimeSecondsMax: number
@@ -260,10 +261,10 @@ export interface LsfQueue {
   readonly slotsRunning: number
 }
 
-/** Stands for no limit: a year and a day. */
-const endless = 366 * 86_400
+/** No limit is represented as 366 days. */
+const unlimitedSeconds = 366 * 86_400
 
-/** `bqueues -l`. Undefined when there is no queue in it. */
+/** Parses `bqueues -l`. Returns undefined if the output contains no queue. */
 export function parseQueues(text: string): LsfQueue[] | undefined {
   const parts = text.split(/^QUEUE: /m).slice(1)
   if (parts.length === 0) return undefined
@@ -273,14 +274,15 @@ export function parseQueues(text: string): LsfQueue[] | undefined {
     const names = (lines[at] ?? '').trim().split(/\s+/)
     const values = (lines[at + 1] ?? '').trim().split(/\s+/)
     const value = (name: string): string => values[names.indexOf(name)] ?? ''
-    // If there are default limits too, the maximum ones come after them.
+    // If default limits are also listed, the maximum limits follow them.
     const limits = part.slice(Math.max(0, part.indexOf('MAXIMUM LIMITS:')))
     const minutes = /^ *RUNLIMIT[^\n]*\n *([\d.]+) min/m.exec(limits)?.[1]
     return {
       name: lines[0]?.trim() ?? '',
       usable: value('STATUS').startsWith('Open:Active'),
       isDefault: /This is (the default queue|one of the default queues)\.$/m.test(part),
-      walltimeSecondsMax: minutes === undefined ? endless : Math.floor(Number(minutes) * 60),
+      walltimeSecondsMax:
+        minutes === undefined ? unlimitedSeconds : Math.floor(Number(minutes) * 60),
       slotsWaiting: Number(value('PEND')) || 0,
       slotsRunning: Number(value('RUN')) || 0,
     }
@@ -306,7 +308,7 @@ export function queueCapacity(
   }
 }
 
-const away = new RegExp(
+const unreachableText = new RegExp(
   [
     'lsf is down',
     'lim is down',
@@ -323,16 +325,18 @@ const away = new RegExp(
   'i',
 )
 
-/** Whether the message means that LSF was down, or that it is not known what it did. */
-export function isAway(words: string): boolean {
-  return away.test(words)
+/** Returns whether the message indicates that LSF was down or that the outcome is unknown. */
+export function isAway(message: string): boolean {
+  return unreachableText.test(message)
 }
 
-/** Why bsub refuses; undefined when LSF may have taken the job without an answer. */
+/**
+ * Classifies a bsub error. Returns undefined if LSF may have accepted the job without responding.
+ */
 export function refusalOf(stderr: string): SubmitRefusal | undefined {
   const words = stderr.trim().replaceAll('\n', '; ')
-  const told = /not submitted|illegal option|bad (argument|syntax)/i.test(words)
-  if (!told || isAway(words)) return undefined
+  const isRejection = /not submitted|illegal option|bad (argument|syntax)/i.test(words)
+  if (!isRejection || isAway(words)) return undefined
   if (/no such queue/i.test(words)) return { reason: 'queueUnknown', words }
   if (/too many processors|hard limit|cannot exceed/i.test(words)) {
     return { reason: 'tooLarge', words }

@@ -1,10 +1,10 @@
-// Runs tasks on OpenPBS and PBS Pro by their commands: one qsub for a tranche, one qstat for all
-// tasks, qdel, qhold, qrls, qsig, qrerun, pbsnodes. Written against the sources of OpenPBS 23.06;
-// needs the JSON and `qstat -E` of PBS Pro 18.1.
+// Implements the OpenPBS and PBS Pro dialect: one qsub per tranche, one qstat for all tasks, and
+// qdel, qhold, qrls, qsig, qrerun and pbsnodes. Based on the OpenPBS 23.06 source code. Requires
+// the JSON output and `qstat -E` of PBS Pro 18.1.
 //
-// A job's id is its sequence number, without the server's name; that of an array has brackets.
-// Ended jobs are in the query only where the server keeps history (job_history_enable). Elsewhere
-// the records of the job scripts are used.
+// The job ID is the sequence number without the server name; array IDs have brackets. The query
+// returns finished jobs only if the server retains history (job_history_enable). Otherwise the
+// records of the job scripts are used.
 
 import { ok, refuse } from '../../../protocol/base/outcome.ts'
 import { withAccount } from '../batch/charge-account.ts'
@@ -50,22 +50,22 @@ import {
 } from './output.ts'
 
 export interface PbsConfig extends BatchConfig {
-  /** The server's name; that of `pbs.conf` when left out. */
+  /** Server name. Default: the server in `pbs.conf`. */
   readonly server?: string
-  /** The queue for tasks that name none; the server's default queue when left out. */
+  /** Default queue. If omitted, the server's default queue is used. */
   readonly queue?: string
-  /** Added to every qsub as they are, for example `-A`, `grid`. */
+  /** Appended unchanged to every qsub command, for example `-A`, `grid`. */
   readonly extraArguments?: readonly string[]
-  /** Whether the site ends jobs that use too much memory; false when left out. */
+  /** Whether the site kills jobs that exceed their memory limit. Default: false. */
   readonly memoryEnforced?: boolean
   /**
-   * Whether the node's user is an operator or manager of the server, who may suspend and requeue;
-   * false when left out.
+   * Whether the daemon's user is a PBS operator or manager, which is required to suspend and
+   * requeue jobs. Default: false.
    */
   readonly operator?: boolean
-  /** Whether graphics processors are configured as `ngpus` (Torque: `gpus`). */
+  /** Whether GPUs are configured as `ngpus` (Torque: `gpus`). */
   readonly gpus?: boolean
-  /** Licences, by their names as resources of the server; not for Torque. */
+  /** Licenses, named after their server resources. Not supported on Torque. */
   readonly licences?: readonly string[]
 }
 
@@ -77,8 +77,8 @@ export function pbsDriver(config: PbsConfig): BatchDriver {
 const mebibyte = 1024 * 1024
 
 export function pbsDialect(config: PbsConfig): SchedulerDialect {
-  // Whether the server keeps ended jobs, as `capacity` saw it last. If it keeps none and is asked
-  // for them, qstat shows no job at all.
+  // Whether the server retains finished jobs, as of the last `capacity` call. If it does not,
+  // `qstat -x` returns no jobs at all.
   let history = false
   return {
     ...pbsCommon(config),
@@ -96,16 +96,16 @@ export function pbsDialect(config: PbsConfig): SchedulerDialect {
       input: script.text,
     }),
     query: ({ jobs }) => ({
-      argv: ['qstat', ...(history ? ['-x'] : []), ...statusWords, ...jobs.map(idOf)],
+      argv: ['qstat', ...(history ? ['-x'] : []), ...statusArguments, ...jobs.map(idOf)],
     }),
     readRows,
     async gone(shell, missing, signal) {
-      const argv = ['qstat', '-x', ...statusWords, ...missing.map(idOf)]
+      const argv = ['qstat', '-x', ...statusArguments, ...missing.map(idOf)]
       const result = await shell.run({ argv }, signal)
       return /not configured to maintain/i.test(result.stderr) ? [] : readRows(result)
     },
-    // One range for each command. With several of one array, the server of 23.06 deletes only some
-    // and reports success, or it crashes.
+    // Pass one range per command. Given several ranges of one array, the 23.06 server deletes only
+    // some and reports success, or crashes.
     cancel: (target) => operands(target).map((range) => ({ argv: ['qdel', range] })),
     capacity: async (shell, signal) => {
       const nodes = await section(shell, ['pbsnodes', '-a', '-v', '-F', 'json'], 'nodes', signal)
@@ -124,7 +124,9 @@ export function pbsDialect(config: PbsConfig): SchedulerDialect {
         ...(seen.reasons ?? []),
         ...(missing.length === 0
           ? []
-          : [`PBS's server has no resource ${missing.join(', ')}: these licences count 0`]),
+          : [
+              `the PBS server has no resource ${missing.join(', ')}; these licenses are counted as 0`,
+            ]),
       ]
       return {
         ...seen,
@@ -135,10 +137,10 @@ export function pbsDialect(config: PbsConfig): SchedulerDialect {
   }
 }
 
-/** Includes subjobs, in one request to the server, as JSON. */
-const statusWords = ['-t', '-E', '-f', '-F', 'json']
+/** Requests JSON output that includes subjobs, in a single server request. */
+const statusArguments = ['-t', '-E', '-f', '-F', 'json']
 
-/** The parts that OpenPBS and Torque share. */
+/** Returns the parts of the dialect that OpenPBS and Torque share. */
 export function pbsCommon(
   config: PbsConfig,
 ): Pick<
@@ -167,10 +169,10 @@ export function pbsCommon(
       }
       const jobId = parseId(result.stdout.trim())?.number
       if (jobId !== undefined) return ok({ jobId })
-      const words = `expected a job id of qsub, got ${result.stdout.trim().slice(0, 200)}`
-      throw new SchedulerFailure('malformed', words)
+      const message = `no job ID in the output of qsub: ${result.stdout.trim().slice(0, 200)}`
+      throw new SchedulerFailure('malformed', message)
     },
-    // PBS accepts what no node could ever give, and lets it wait.
+    // PBS accepts requests that no node can satisfy and leaves them pending.
     refuse: (submission, capacity) => beyondNodes(submission, capacity, config.queue),
     async find(shell, { tag, users }, signal) {
       const argv = ['qselect', '-u', users.join(','), '-N', jobNameOf(tag)]
@@ -183,7 +185,7 @@ export function pbsCommon(
       throw failed('qdel', result)
     },
     control: controlCommands,
-    readControlled: controlled,
+    readControlled,
   }
 }
 
@@ -228,11 +230,11 @@ export function submitArguments(submission: Submission, config: PbsConfig): stri
     '/dev/null',
     '-m',
     'n',
-    // Jobs get the environment of this command. The engine gives it only the inherited variables.
+    // Jobs inherit the environment of this command, which contains only the inherited variables.
     '-V',
     ...ownerArguments(submission),
-    // If PBS started a task again by itself, it would run twice. But PBS insists on `-r y` for
-    // arrays, and an operator's qrerun needs it. Then the start record prevents a second run.
+    // An automatic rerun would execute a task twice. However, PBS requires `-r y` for arrays and
+    // for an operator's qrerun. In those cases the start record prevents a second run.
     '-r',
     tasks.length > 1 || config.operator ? 'y' : 'n',
     '-l',
@@ -249,20 +251,20 @@ export function submitArguments(submission: Submission, config: PbsConfig): stri
 }
 
 /**
- * Shows the job's owner in `qstat -f`. The comment of a job is the scheduler's, and only operators
- * may set it.
+ * Makes the job's owner visible in `qstat -f`. The job comment belongs to the scheduler, and only
+ * operators may set it.
  */
 export function ownerArguments({ owner }: Submission): string[] {
   return owner ? ['-v', `GRIDNODE_OWNER=${ownerText(owner).replaceAll(' ', '_')}`] : []
 }
 
 /**
- * The resource request. Each of several nodes gets as many places for processes as the script's
- * list of nodes has, which is `NODESxPLACES` for each chunk; else one for each core. An MPI numbers
- * the nodes by them.
+ * Builds the select statement. In a multi-node job, each node gets the number of MPI slots in
+ * `listed` (`NODESxSLOTS` for each chunk), or one per core by default. MPI implementations number
+ * the nodes by these slots.
  */
 function selectOf(resources: Submission['resources'], listed = ''): string {
-  const places = listed.split(' ').map((part) => part.split('x').map(Number))
+  const slots = listed.split(' ').map((part) => part.split('x').map(Number))
   const chunks = resources.chunks ?? [
     {
       nodes: 1,
@@ -272,7 +274,7 @@ function selectOf(resources: Submission['resources'], listed = ''): string {
     },
   ]
   const isListed =
-    places.length === chunks.length && places.every(([nodes], at) => nodes === chunks[at]!.nodes)
+    slots.length === chunks.length && slots.every(([nodes], at) => nodes === chunks[at]!.nodes)
   const isOne = chunks.length === 1 && chunks[0]!.nodes === 1
   return chunks
     .map(({ nodes, coresPerNode, memoryBytesPerNode, gpusPerNode }, at) =>
@@ -281,7 +283,7 @@ function selectOf(resources: Submission['resources'], listed = ''): string {
         `ncpus=${coresPerNode}`,
         ...(memoryBytesPerNode > 0 ? [`mem=${Math.ceil(memoryBytesPerNode / mebibyte)}mb`] : []),
         ...(gpusPerNode > 0 ? [`ngpus=${gpusPerNode}`] : []),
-        ...(isOne ? [] : [`mpiprocs=${isListed ? places[at]![1] : coresPerNode}`]),
+        ...(isOne ? [] : [`mpiprocs=${isListed ? slots[at]![1] : coresPerNode}`]),
       ].join(':'),
     )
     .join('+')
@@ -291,7 +293,7 @@ export function idOf({ jobId, tasks }: KnownJob): string {
   return tasks > 1 ? `${jobId}[]` : jobId
 }
 
-/** The whole job, or ranges of its subjobs. */
+/** Returns the ID of the entire job, or ranges of its subjobs. */
 function operands(target: Target): string[] {
   const { jobId, tasks, positions } = target
   if (positions === 'all' || tasks === 1) return [idOf(target)]
@@ -301,8 +303,8 @@ function operands(target: Target): string[] {
 }
 
 function readRows(result: RunResult): BatchRow[] {
-  // Unknown and ended jobs are an answer, too. With -E this error comes only if it is true of all
-  // that were asked for.
+  // Errors about unknown and finished jobs are a valid response. With -E, they occur only if they
+  // apply to all requested jobs.
   if (result.code !== 0 && !isOver(result.stderr)) throw failed('qstat', result)
   const jobs = parsePbsJson(result.stdout, 'Jobs')
   const rows = jobs && pbsRows(jobs)
@@ -310,7 +312,7 @@ function readRows(result: RunResult): BatchRow[] {
   return rows
 }
 
-/** Whether a command complained only of jobs that have ended. */
+/** Returns whether all errors concern jobs that have already finished. */
 export function isOver(stderr: string): boolean {
   const lines = stderr.split('\n').filter((line) => line.trim() !== '')
   const over =
@@ -318,11 +320,11 @@ export function isOver(stderr: string): boolean {
   return lines.length > 0 && lines.every((line) => over.test(line))
 }
 
-function controlCommands(verb: ControlVerb, target: Target): BatchCommand[] {
-  // Arrays are held and released as a whole, and running subjobs go on. PBS refuses to hold single
-  // subjobs.
+function controlCommands(action: ControlVerb, target: Target): BatchCommand[] {
+  // Arrays are held and released as a unit, and running subjobs continue. PBS rejects holds on
+  // individual subjobs.
   const held = target.allSuited ? [idOf(target)] : operands(target)
-  switch (verb.kind) {
+  switch (action.kind) {
     case 'hold':
       return [{ argv: ['qhold', '-h', 'u', ...held] }]
     case 'release':
@@ -338,11 +340,11 @@ function controlCommands(verb: ControlVerb, target: Target): BatchCommand[] {
   }
 }
 
-function controlled({ kind }: ControlVerb, result: RunResult): ControlRefusal | undefined {
+function readControlled({ kind }: ControlVerb, result: RunResult): ControlRefusal | undefined {
   const words = result.stderr.trim().replaceAll('\n', '; ')
   if (result.code === 0) return undefined
   if ((kind === 'hold' || kind === 'release') && /invalid request/i.test(words)) {
-    return { reason: 'unable', words: `${words}; PBS can ${kind} an array only as a whole` }
+    return { reason: 'unable', words: `${words}; PBS can ${kind} only an entire array` }
   }
   if (/unauthori[sz]ed|not rerunnable|permission/i.test(words)) return { reason: 'refused', words }
   if (/invalid for state|invalid request/i.test(words)) return { reason: 'state', words }
@@ -362,7 +364,7 @@ async function section(
   return found
 }
 
-/** `only` leaves out all other queues. */
+/** Computes the capacity of the cluster. `only` excludes all other queues. */
 export function pbsCapacity(
   nodes: readonly PbsNode[],
   queues: readonly PbsQueue[],
@@ -373,9 +375,9 @@ export function pbsCapacity(
     usable.reduce((total, node) => total + of(node), 0)
   const reasons = queueReasons('PBS', only, queues)
   const named = queues.find((queue) => queue.name === only)
-  if (named?.isBehind) reasons.push(`PBS's queue ${only} takes jobs only from a routing queue`)
+  if (named?.isBehind) reasons.push(`PBS queue ${only} accepts jobs only from a routing queue`)
   if (named?.usable && runningQueues(named, queues).length === 0) {
-    reasons.push(`PBS's queue ${only} passes its jobs on to no queue that runs them`)
+    reasons.push(`PBS queue ${only} does not route to any usable execution queue`)
   }
   return {
     ...(reasons.length > 0 && { reasons }),

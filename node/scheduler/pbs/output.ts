@@ -1,27 +1,30 @@
-// Reads the output of OpenPBS and PBS Pro, and the numbers and texts that Torque has, too. Pure,
-// and tested with output in the form that the sources of OpenPBS print (test/fixtures/openpbs).
+// Parses the output of OpenPBS and PBS Pro, and the value formats that they share with Torque.
+// Pure. Tested against fixtures modeled on the OpenPBS source code (test/fixtures/openpbs).
 //
-// The commands run with TZ=UTC and LC_ALL=C, because qstat prints times of day without a zone.
+// The commands run with TZ=UTC and LC_ALL=C, because qstat prints timestamps without a time zone.
 
 import type { BatchPhase, BatchRow } from '../batch/dialect.ts'
 import { tagOfName } from '../batch/job-script.ts'
 import type { QueueCapacity, SubmitRefusal } from '../driver.ts'
 import { largestNodes } from '../largest.ts'
 
-/** A job, a subjob or an array, as `qstat -f` shows it. */
+/** A job, subjob or array, as reported by `qstat -f`. */
 export interface PbsJob {
-  /** With its brackets and its server: `12.host`, `12[].host`, `12[3].host`. */
+  /** Includes brackets and the server name: `12.host`, `12[].host`, `12[3].host`. */
   readonly id: string
   readonly attributes: Attributes
 }
 
 export type Attributes = ReadonlyMap<string, string | ReadonlyMap<string, string>>
 
-/** Undefined when it is not the JSON of qstat or pbsnodes. Without `section` there are no jobs. */
+/**
+ * Parses the JSON output of qstat or pbsnodes. Returns an empty list if `section` is absent, and
+ * undefined for any other output.
+ */
 export function parsePbsJson(text: string, section: string): PbsJob[] | undefined {
-  const whole = parsed(text) ?? parsed(mendedJson(text))
-  if (!isRecord(whole) || !('pbs_version' in whole)) return undefined
-  const found = whole[section] ?? {}
+  const document = parsed(text) ?? parsed(repairJson(text))
+  if (!isRecord(document) || !('pbs_version' in document)) return undefined
+  const found = document[section] ?? {}
   if (!isRecord(found)) return undefined
   const jobs: PbsJob[] = []
   for (const [id, value] of Object.entries(found)) {
@@ -44,11 +47,11 @@ function parsed(text: string): unknown {
 }
 
 /**
- * Mends the output of versions before 22.05, which is not quite JSON. 18.1 does not escape quotes
- * and backslashes in a text, such as a node's comment. 20.0 prints everything that looks like a
- * number without quotes, such as 07. Each value has a line of its own.
+ * Repairs the invalid JSON of versions before 22.05. Version 18.1 does not escape quotes and
+ * backslashes in strings, such as a node's comment. Version 20.0 prints any number-like value, such
+ * as 07, without quotes. Each value is on its own line.
  */
-function mendedJson(text: string): string {
+function repairJson(text: string): string {
   const lines = text.split('\n').map((line) => {
     const [, before, value, comma] = /^(\s*(?:"[^"]*":\s*)?)"(.*)"(,?)$/.exec(line) ?? []
     if (value === undefined || parsed(`"${value}"`) !== undefined) return line
@@ -56,8 +59,8 @@ function mendedJson(text: string): string {
   })
   return lines
     .join('\n')
-    .replaceAll(/"(?:[^"\\]|\\.)*"|[^\s"{}[\]:,]+/g, (word) =>
-      word.startsWith('"') || parsed(word) !== undefined ? word : JSON.stringify(word),
+    .replaceAll(/"(?:[^"\\]|\\.)*"|[^\s"{}[\]:,]+/g, (token) =>
+      token.startsWith('"') || parsed(token) !== undefined ? token : JSON.stringify(token),
     )
 }
 
@@ -65,7 +68,7 @@ function flat(record: Record<string, unknown>): Map<string, string> {
   return new Map(Object.entries(record).map(([name, value]) => [name, textOf(value)]))
 }
 
-/** `jobs` of a node is a list. Numbers and strings are treated alike. */
+/** Converts a value to a string. Lists, such as a node's `jobs`, are joined with commas. */
 function textOf(value: unknown): string {
   if (Array.isArray(value)) return value.map(textOf).join(',')
   return typeof value === 'string' ? value : JSON.stringify(value ?? '')
@@ -87,7 +90,7 @@ export function resourceAt(attributes: Attributes, list: string, name: string): 
 
 export interface PbsId {
   readonly number: string
-  /** Undefined for a job that is no array, or for the array itself. */
+  /** Undefined for a non-array job and for the array itself. */
   readonly index: number | undefined
   readonly array: boolean
 }
@@ -100,8 +103,8 @@ export function parseId(id: string): PbsId | undefined {
 }
 
 /**
- * The rows of our jobs. Not every version shows waiting subjobs by themselves; then the array names
- * them. Undefined when a state is unknown.
+ * Returns the rows of gridnode jobs, or undefined if a state is unknown. Some versions do not list
+ * pending subjobs individually; the array's entry then lists their indexes.
  */
 export function pbsRows(jobs: readonly PbsJob[]): BatchRow[] | undefined {
   const rows: BatchRow[] = []
@@ -111,16 +114,16 @@ export function pbsRows(jobs: readonly PbsJob[]): BatchRow[] | undefined {
     const named = parseId(id)
     const state = textAt(attributes, 'job_state')
     if (!named || state === undefined) return undefined
-    const whole = named.array && named.index === undefined
-    const phase = whole
+    const isArrayParent = named.array && named.index === undefined
+    const phase = isArrayParent
       ? arrayPhase(state)
       : named.array && !isOwn(state, attributes)
         ? 'none'
         : phaseOf(state, attributes)
     if (phase === undefined) return undefined
-    // The array is over, or has moved to another server. Its subjobs have the states.
+    // The array has finished or moved to another server. Its subjobs carry the states.
     if (phase === 'none') continue
-    const positions = whole
+    const positions = isArrayParent
       ? parseIndexes(textAt(attributes, 'array_indices_remaining') ?? '-')
       : named.index === undefined
         ? undefined
@@ -138,12 +141,12 @@ function measures(
 ): Omit<BatchRow, 'tag' | 'jobId' | 'positions' | 'phase'> {
   const cpuSeconds = parseSeconds(resourceAt(attributes, 'resources_used', 'cput') ?? '') ?? 0
   const memoryBytes = parseBytes(resourceAt(attributes, 'resources_used', 'mem') ?? '') ?? 0
-  const waits = phase === 'queued' || phase === 'held'
-  const ended = !waits && phase !== 'running' && phase !== 'suspended'
+  const isPending = phase === 'queued' || phase === 'held'
+  const ended = !isPending && phase !== 'running' && phase !== 'suspended'
   const status = textAt(attributes, 'Exit_status')
   return {
-    // For a waiting subjob this would be the start of its array.
-    startEpochMs: waits ? 0 : parseDate(textAt(attributes, 'stime')),
+    // For a pending subjob, this would be the start time of its array.
+    startEpochMs: isPending ? 0 : parseDate(textAt(attributes, 'stime')),
     endEpochMs: ended
       ? parseDate(textAt(attributes, 'obittime')) ||
         historyMs(attributes) ||
@@ -179,7 +182,7 @@ function arrayPhase(state: string): BatchPhase | 'none' | undefined {
   }
 }
 
-/** The letters of job_state in pbs_job_attributes(7B). */
+/** Maps the job_state letters of pbs_job_attributes(7B) to a phase. */
 function phaseOf(state: string, attributes: Attributes): BatchPhase | 'none' | undefined {
   switch (state) {
     case 'Q':
@@ -205,9 +208,9 @@ function phaseOf(state: string, attributes: Attributes): BatchPhase | 'none' | u
 }
 
 /**
- * Whether the exit status is the subjob's own. A subjob that never ran is shown as `Subjob
- * finished` with the Exit_status of its array, and so is every ended one without history. That does
- * not tell how it ended.
+ * Returns whether the exit status belongs to the subjob itself. A subjob that never ran is reported
+ * as `Subjob finished` with the Exit_status of its array, as is every finished subjob without
+ * history. That status does not indicate the subjob's outcome.
  */
 function isOwn(state: string, attributes: Attributes): boolean {
   return (state !== 'X' && state !== 'F') || attributes.has('run_count')
@@ -215,7 +218,10 @@ function isOwn(state: string, attributes: Attributes): boolean {
 
 const substates = { terminated: '91', failed: '93' } as const
 
-/** `substate` shows who ended it. Exit_status may be absent for a job that never ran. */
+/**
+ * Returns the final phase. `substate` indicates who terminated the job. Exit_status may be absent
+ * if the job never ran.
+ */
 function endOf(attributes: Attributes): BatchPhase {
   const status = textAt(attributes, 'Exit_status')
   const comment = textAt(attributes, 'comment') ?? ''
@@ -229,8 +235,8 @@ function endOf(attributes: Attributes): BatchPhase {
 }
 
 /**
- * Exit_status: 0 to 255 is the script's own code, from 256 on a signal, below 0 a reason of the
- * server (JOB_EXEC_… in job.h of OpenPBS).
+ * Interprets Exit_status: 0 to 255 is the script's exit code, 256 and above is a signal, and
+ * negative values are server reasons (JOB_EXEC_… in job.h of OpenPBS).
  */
 export function exitOf(status: number): {
   readonly phase: BatchPhase
@@ -245,7 +251,7 @@ export function exitOf(status: number): {
 
 const indexesMax = 1_000_000
 
-/** `0-3,7`, `1-7:2`, `-` for none; null for anything else. */
+/** Parses `0-3,7`, `1-7:2`, or `-` for none. Returns null for other input. */
 export function parseIndexes(text: string): number[] | null {
   const indexes: number[] = []
   if (text === '-' || text === '') return indexes
@@ -262,7 +268,10 @@ export function parseIndexes(text: string): number[] | null {
 
 const months = 'Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec'.split(' ')
 
-/** As ctime(3) prints it, in UTC: `Fri Nov 20 18:02:11 2026`; 0 when there is none. */
+/**
+ * Parses a UTC time in ctime(3) format: `Fri Nov 20 18:02:11 2026`. Returns 0 if it is missing or
+ * invalid.
+ */
 export function parseDate(text: string | undefined): number {
   const match = /^\w{3} (\w{3}) +(\d+) (\d+):(\d+):(\d+) (\d{4})$/.exec(text?.trim() ?? '')
   const month = months.indexOf(match?.[1] ?? '')
@@ -271,7 +280,7 @@ export function parseDate(text: string | undefined): number {
   return Date.UTC(Number(match[6]), month, day, hour, minute, second)
 }
 
-/** `3661`, `61:01`, `1:01:01`. */
+/** Converts `3661`, `61:01` or `1:01:01` to seconds. */
 export function parseSeconds(text: string): number | undefined {
   const match = /^(?:(?:(\d{1,9}):)?(\d{1,9}):)?(\d{1,9})(?:\.\d+)?$/.exec(text.trim())
   if (!match) return undefined
@@ -287,7 +296,7 @@ const units: Readonly<Record<string, number>> = {
   p: 2 ** 50,
 }
 
-/** `3084kb`, `64mb`, `1024`; a PBS word (`w`) has eight bytes. */
+/** Converts `3084kb`, `64mb` or `1024` to bytes. A PBS word (`w`) is eight bytes. */
 export function parseBytes(text: string): number | undefined {
   const match = /^(\d{1,15})([kmgtp]?)([bw]?)$/i.exec(text.trim())
   if (!match) return undefined
@@ -295,7 +304,7 @@ export function parseBytes(text: string): number | undefined {
   return match[3]?.toLowerCase() === 'w' ? bytes * 8 : bytes
 }
 
-/** The resources of one node. Several vnodes of one host have different names. */
+/** Resources of one node. The vnodes of a host have distinct names. */
 export interface PbsNode {
   readonly name: string
   readonly usable: boolean
@@ -305,12 +314,12 @@ export interface PbsNode {
   readonly memoryBytesBusy: number
   readonly gpus: number
   readonly gpusBusy: number
-  /** Only jobs of this queue may use it; undefined: jobs of any queue. */
+  /** Queue that the node is reserved for. Undefined if any queue may use it. */
   readonly queue: string | undefined
   readonly jobs: readonly string[]
 }
 
-/** The nodes of `pbsnodes -av -F json`. */
+/** Converts the nodes of `pbsnodes -av -F json`. */
 export function pbsNodes(nodes: readonly PbsJob[]): PbsNode[] {
   return nodes.map(({ id, attributes }) => {
     const states = (textAt(attributes, 'state') ?? '').split(',')
@@ -336,25 +345,26 @@ export interface PbsQueue {
   readonly walltimeSecondsMax: number
   readonly coresMax: number
   readonly queued: number
-  /** The queues to which a routing queue passes its jobs; undefined for one that runs them. */
+  /** Destinations of a routing queue. Undefined for an execution queue. */
   readonly routes: readonly string[] | undefined
-  /** It takes jobs only from a routing queue. */
+  /** The queue accepts jobs only from a routing queue. */
   readonly isBehind: boolean
 }
 
-/** Stands for no limit: a year and a day. */
-const endless = 366 * 86_400
+/** No limit is represented as 366 days. */
+const unlimitedSeconds = 366 * 86_400
 
-/** The queues that take jobs, and run them or pass them on. */
+/** Converts execution and routing queues from their qstat attributes. */
 export function pbsQueues(queues: readonly PbsJob[]): PbsQueue[] {
   return queues.map(({ id, attributes }) => {
-    const most = (name: string): string | undefined => resourceAt(attributes, 'resources_max', name)
+    const maxOf = (name: string): string | undefined =>
+      resourceAt(attributes, 'resources_max', name)
     const isTrue = (name: string): boolean => /^true$/i.test(textAt(attributes, name) ?? 'true')
     const counts = textAt(attributes, 'state_count') ?? ''
     const count = (name: string): number =>
       Number(new RegExp(`${name}:(\\d+)`).exec(counts)?.[1] ?? 0)
     const isRoute = /^r/i.test(textAt(attributes, 'queue_type') ?? 'Execution')
-    // A queue of another server has that server's name after an @.
+    // A queue on another server has the form QUEUE@SERVER.
     const routes = (textAt(attributes, 'route_destinations') ?? '')
       .split(',')
       .map((name) => name.trim())
@@ -364,8 +374,8 @@ export function pbsQueues(queues: readonly PbsJob[]): PbsQueue[] {
       usable: isTrue('enabled') && isTrue('started'),
       routes: isRoute ? routes : undefined,
       isBehind: /^true$/i.test(textAt(attributes, 'from_route_only') ?? ''),
-      walltimeSecondsMax: parseSeconds(most('walltime') ?? '') ?? endless,
-      coresMax: Number(most('ncpus') ?? Infinity),
+      walltimeSecondsMax: parseSeconds(maxOf('walltime') ?? '') ?? unlimitedSeconds,
+      coresMax: Number(maxOf('ncpus') ?? Infinity),
       queued: count('Queued') + count('Held') + count('Waiting'),
     }
   })
@@ -373,7 +383,10 @@ export function pbsQueues(queues: readonly PbsJob[]): PbsQueue[] {
 
 const routesMax = 8
 
-/** The queues that run jobs of this one: itself, or those behind a routing queue. */
+/**
+ * Returns the execution queues for a queue: the queue itself, or the final destinations of a
+ * routing queue.
+ */
 export function runningQueues(
   queue: PbsQueue,
   queues: readonly PbsQueue[],
@@ -388,8 +401,8 @@ export function runningQueues(
 }
 
 /**
- * The resources that a queue can use: the nodes of the queues that run its jobs, and the nodes that
- * belong to no queue.
+ * Computes the resources available to a queue: the nodes of its execution queues, and the nodes
+ * that are not assigned to any queue.
  */
 export function queueCapacity(
   queue: PbsQueue,
@@ -406,7 +419,7 @@ export function queueCapacity(
         )
   const limit = (of: (one: PbsQueue) => number): number =>
     Math.min(of(queue), Math.max(0, ...running.map(of)))
-  const most = (of: (node: PbsNode) => number): number => Math.max(0, ...own.map(of))
+  const maxOf = (of: (node: PbsNode) => number): number => Math.max(0, ...own.map(of))
   const sum = (of: (node: PbsNode) => number): number =>
     own.reduce((total, node) => total + of(node), 0)
   return {
@@ -414,20 +427,20 @@ export function queueCapacity(
     walltimeSecondsMax: limit((one) => one.walltimeSecondsMax),
     coresTotal: sum((node) => node.cores),
     coresFree: sum((node) => Math.max(0, node.cores - node.coresBusy)),
-    memoryBytesPerNodeMax: most((node) => node.memoryBytes),
+    memoryBytesPerNodeMax: maxOf((node) => node.memoryBytes),
     coresPerNodeMax: Math.min(
       limit((one) => one.coresMax),
-      most((node) => node.cores),
+      maxOf((node) => node.cores),
     ),
     nodes: largestNodes(own),
   }
 }
 
 /**
- * Beginnings of lines in which qsub itself reports that the server was down, or that its answer was
- * lost. Sites have refusals of their own, so these texts do not count elsewhere in a line.
+ * Matches qsub's own messages for a server that was down or whose response was lost. They match
+ * only at the start of a line, because sites define custom rejection messages.
  */
-const away = new RegExp(
+const unreachableText = new RegExp(
   `^(submit error \\()?(${[
     'cannot connect to',
     'unable to communicate',
@@ -446,11 +459,11 @@ const away = new RegExp(
   'im',
 )
 
-/** Why qsub refuses; undefined when the server may not have received the job. */
+/** Classifies a qsub error. Returns undefined if the server may not have received the job. */
 export function pbsRefusal(stderr: string): SubmitRefusal | undefined {
-  const said = stderr.replaceAll(/^qsub: +/gm, '').trim()
-  const words = said.replaceAll('\n', '; ')
-  if (words === '' || away.test(said)) return undefined
+  const output = stderr.replaceAll(/^qsub: +/gm, '').trim()
+  const words = output.replaceAll('\n', '; ')
+  if (words === '' || unreachableText.test(output)) return undefined
   if (/unknown queue|no default queue/i.test(words)) return { reason: 'queueUnknown', words }
   const large = /resource limit|exceeds queue|size limit|exceeds allowable|out of range/i
   if (large.test(words)) return { reason: 'tooLarge', words }

@@ -1,12 +1,13 @@
-// Reads the output of Torque: the XML of qstat and pbsnodes, the text of `qstat -Qf`. Pure, and
-// tested with output in the form that its sources print (test/fixtures/torque).
+// Parses the output of Torque: the XML of qstat and pbsnodes, and the text of `qstat -Qf`. Pure.
+// Tested against fixtures modeled on the Torque source code (test/fixtures/torque).
 //
-// Its XML has no attributes, and one level of nesting within a job. Times are seconds since 1970.
+// The XML has no attributes and one level of nesting within a job. Times are in seconds since the
+// Unix epoch.
 
 import type { BatchPhase, BatchRow } from '../batch/dialect.ts'
 import { parseBytes, parseId, parseSeconds, type PbsJob, type PbsNode } from './output.ts'
 
-/** The text of each `<name>` directly in `<Data>`; undefined for any other document. */
+/** Returns the content of each `<name>` child of `<Data>`, or undefined for any other document. */
 export function parseData(text: string, name: string): string[] | undefined {
   const trimmed = text.trim()
   if (trimmed === '' || /^(<\?xml[^>]*\?>\s*)?<Data\s*\/>$/.test(trimmed)) return []
@@ -23,14 +24,14 @@ export function parseData(text: string, name: string): string[] | undefined {
   return found
 }
 
-/** The first `<name>` of an element. */
+/** Returns the content of the first `<name>` in an element. */
 function valueAt(element: string, name: string): string | undefined {
   const from = element.indexOf(`<${name}>`)
   const to = element.indexOf(`</${name}>`, from)
   return from < 0 || to < 0 ? undefined : element.slice(from + name.length + 2, to)
 }
 
-/** The rows of our jobs; undefined when one of ours cannot be read. */
+/** Parses the rows of gridnode jobs. Returns undefined if any of them is malformed. */
 export function torqueRows(text: string): BatchRow[] | undefined {
   const jobs = parseData(text, 'Job')
   if (!jobs) return undefined
@@ -42,7 +43,7 @@ export function torqueRows(text: string): BatchRow[] | undefined {
     const id = parseId(valueAt(job, 'Job_Id') ?? '')
     const phase = phaseOf(job)
     if (!id || phase === undefined) return undefined
-    // Without -t an array would be one job. Its subjobs have the states.
+    // Skip the entry of the array itself, as shown without -t. Its subjobs carry the states.
     if (id.array && id.index === undefined) continue
     const positions = id.index === undefined ? undefined : [id.index]
     rows.push({ tag, jobId: id.number, positions, phase, ...measures(job) })
@@ -95,10 +96,10 @@ function phaseOf(job: string): BatchPhase | undefined {
   }
 }
 
-/** The code of a job that SIGTERM has ended, as after qdel. */
+/** Exit status of a job that was terminated by SIGTERM, as after qdel. */
 const deletedStatus = 271
 
-/** JOB_EXEC_… in pbs_job.h of Torque. */
+/** Maps an exit status to a phase; see JOB_EXEC_… in pbs_job.h of Torque. */
 function endOf(text: string | undefined, started: boolean): BatchPhase {
   const status = text === undefined ? undefined : Number(text)
   if (status === -11) return 'walltime'
@@ -108,7 +109,7 @@ function endOf(text: string | undefined, started: boolean): BatchPhase {
   return 'exited'
 }
 
-/** The nodes of `pbsnodes -x`; undefined for any other output. */
+/** Parses the nodes of `pbsnodes -x`. Returns undefined for any other output. */
 export function torqueNodes(text: string): PbsNode[] | undefined {
   const nodes = parseData(text, 'Node')
   return nodes?.map((node) => {
@@ -121,7 +122,7 @@ export function torqueNodes(text: string): PbsNode[] | undefined {
       .map((job) => job.trim())
       .filter((job) => job !== '')
     const memoryBytes = parseBytes(status.get('physmem') ?? '0') ?? 0
-    // These two include swap.
+    // Both values include swap.
     const total = parseBytes(status.get('totmem') ?? '') ?? memoryBytes
     const available = parseBytes(status.get('availmem') ?? '') ?? total
     return {
@@ -140,15 +141,15 @@ export function torqueNodes(text: string): PbsNode[] | undefined {
 }
 
 /**
- * Counts the slots in `0/12.host`, and since version 5 in `0-3/12.host`. The parts of
- * `0-1,4/12.host` come one by one.
+ * Counts the slots in `0/12.host`, or `0-3/12.host` since version 5. The comma-separated parts of
+ * `0-1,4/12.host` are passed individually.
  */
 function slots(job: string): number {
   const match = /^(\d+)(?:-(\d+))?(?:\/|$)/.exec(job)
   return match ? Number(match[2] ?? match[1]) - Number(match[1]) + 1 : 0
 }
 
-/** The text of `qstat -Qf`: `Queue: NAME`, then `name = value` lines. */
+/** Parses the output of `qstat -Qf`: `Queue: NAME`, followed by `name = value` lines. */
 export function torqueQueues(text: string): PbsJob[] {
   return text
     .split(/^Queue: /m)

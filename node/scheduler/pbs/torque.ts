@@ -1,6 +1,6 @@
-// Runs tasks on Torque by its commands: one qsub for a tranche, one `qstat -x -t` for all tasks,
-// qdel, qhold, qrls, qsig, qrerun, pbsnodes. Written against the sources of Torque 6. What it
-// shares with OpenPBS is in driver.ts. Ended jobs stay in qstat for keep_completed; after that the
+// Implements the Torque dialect: one qsub per tranche, one `qstat -x -t` for all tasks, and qdel,
+// qhold, qrls, qsig, qrerun and pbsnodes. Based on the Torque 6 source code. The parts shared with
+// OpenPBS are in driver.ts. Finished jobs remain in qstat for keep_completed; after that the
 // records of the job scripts are used.
 
 import { dirname, join } from 'node:path'
@@ -30,49 +30,52 @@ export function torqueDriver(config: PbsConfig): BatchDriver {
 
 const mebibyte = 1024 * 1024
 
-/** PBSE_UNKJOBID, 15001, as far as an exit code holds it. */
+/** PBSE_UNKJOBID (15001), truncated to an 8-bit exit code. */
 const unknownJobCode = 15_001 & 255
 
 /**
- * Runs the job script in the background of its shell, and waits. A Torque job is a login shell that
- * reads `SCRIPT ARGUMENTS`. If the SIGTERM of qdel ended that shell, Torque would kill the script
- * at once, before it has ended its task and written the record. So the shell waits first, and then
- * ends by that signal, by which Torque knows a cancelled job.
+ * Runs the job script in the background of its shell and waits for it. A Torque job is a login
+ * shell that reads `SCRIPT ARGUMENTS`. If qdel's SIGTERM terminated that shell, Torque would kill
+ * the script before it has stopped its task and written the end record. The shell therefore waits,
+ * and then exits with that signal, by which Torque recognizes a cancelled job.
  */
-const patientShell =
+const waitingShell =
   '& trap told=1 TERM; wait $!; code=$?; ' +
   'while kill -0 $!; do wait $!; done 2>/dev/null; ' +
   '[ -z "$told" ] || { trap - TERM; kill $$; }; exit $code'
 
 export function torqueDialect(config: PbsConfig): SchedulerDialect {
   const { find: _byName, ...common } = pbsCommon(config)
-  // Of an array the server makes only 300 waiting subjobs, and the next one when one of them
-  // starts. The others are in no answer, and qdel and qhold pass them over. So we ask for all at
-  // once, if the server allows it, as `capacity` saw it last.
-  let asksForAll = false
+  // The server instantiates only 300 pending subjobs of an array, and another whenever a subjob
+  // starts. The others appear in no output, and qdel and qhold skip them. The driver therefore
+  // requests all subjobs up front if the server allows it, as of the last `capacity` call.
+  let instantiatesAll = false
   return {
     ...common,
     kind: 'torque',
     title: 'Torque',
-    // Licences belong to the external scheduler, and each of those asks for them in its own way.
+    // Licenses are managed by the external scheduler, and each scheduler has its own request
+    // syntax.
     abilities: { ...pbsAbilities(config), chunks: true, licences: false, reservations: false },
     script: {
       identity: ['position=${PBS_ARRAYID:-0}', 'job=${PBS_JOBID%%[!0-9]*}'],
       signals: 'looked',
       reaches: 'all',
     },
-    // The job's own output goes to the directory of this file, so it must exist.
+    // The job's own output is written to the directory of this file, so the directory must exist.
     scriptFile: true,
     submit: (submission, script) => ({
       argv: [
         'qsub',
-        ...(asksForAll && submission.tasks.length > 1 ? ['-i', `${submission.tasks.length}`] : []),
+        ...(instantiatesAll && submission.tasks.length > 1
+          ? ['-i', `${submission.tasks.length}`]
+          : []),
         ...submitArguments(submission, script, config),
       ],
       input: script.text,
     }),
-    // Asking by ids would be one request to the server for each. -u leaves out the jobs of others,
-    // which may be more than can be read. It takes one name, and works only with -f.
+    // Querying by ID would take one server request per job. -u excludes the jobs of other users,
+    // which could exceed the output limit. It accepts a single name and requires -f.
     query: ({ users }) => ({
       argv: ['qstat', '-f', '-x', '-t', ...(users.length === 1 ? ['-u', users[0]!] : [])],
     }),
@@ -82,21 +85,20 @@ export function torqueDialect(config: PbsConfig): SchedulerDialect {
       if (!rows) throw unreadable('qstat', text)
       return rows
     },
-    cancel: (target) => [{ argv: ['qdel', ...chosen(target)] }],
+    cancel: (target) => [{ argv: ['qdel', ...operands(target)] }],
     control: controlCommands,
-    // For a job that the server no longer knows, qhold and qrls print nothing and set only their
-    // exit code.
-    readControlled: (verb, result) =>
+    // For an unknown job, qhold and qrls print nothing and only set the exit code.
+    readControlled: (action, result) =>
       result.code === unknownJobCode && result.stderr.trim() === ''
         ? undefined
-        : common.readControlled(verb, result),
+        : common.readControlled(action, result),
     async capacity(shell, signal) {
       const text = await shell.ask(['pbsnodes', '-x'], signal)
       const nodes = torqueNodes(text)
       if (!nodes) throw unreadable('pbsnodes', text)
       const queues = torqueQueues(await shell.ask(['qstat', '-Q', '-f'], signal))
       const server = await shell.ask(['qstat', '-B', '-f'], signal)
-      asksForAll = takesIdleLimit(server)
+      instantiatesAll = takesIdleLimit(server)
       const byDefault = /^ {4}default_queue = (\S+)$/m.exec(server)?.[1]
       const queue = config.queue ?? defaultQueue(byDefault, config.extraArguments)
       return pbsCapacity(nodes, pbsQueues(queues), queue)
@@ -104,7 +106,10 @@ export function torqueDialect(config: PbsConfig): SchedulerDialect {
   }
 }
 
-/** `qsub -i` came with 6.1. Beyond a limit of the server itself it is refused. */
+/**
+ * Returns whether the server accepts `qsub -i`, which was added in 6.1. A server with its own
+ * idle_slot_limit rejects higher values.
+ */
 export function takesIdleLimit(server: string): boolean {
   const version = /^ {4}pbs_version = (\S+)$/m.exec(server)?.[1]
   if (version === undefined || /^ {4}idle_slot_limit = /m.test(server)) return false
@@ -136,18 +141,17 @@ export function submitArguments(
     '-S',
     '/bin/sh',
     '-F',
-    patientShell,
+    waitingShell,
     '-j',
     'oe',
     '-o',
     outputPath(tasks.length, script),
     '-m',
     'n',
-    // Jobs get the environment of this command. The engine gives it only the inherited variables.
+    // Jobs inherit the environment of this command, which contains only the inherited variables.
     '-V',
     ...ownerArguments(submission),
-    // If Torque started a task again by itself, it would run twice. An operator's qrerun needs `-r
-    // y`.
+    // An automatic rerun would execute a task twice, but an operator's qrerun requires `-r y`.
     '-r',
     config.operator ? 'y' : 'n',
     '-l',
@@ -167,27 +171,27 @@ function nodesOf({ nodes, coresPerNode, gpusPerNode }: Chunk): string {
 }
 
 /**
- * The file for the output of the script itself, which is empty. Torque appends a subjob's index to
- * its name. It would do so to /dev/null, and could not make that file.
+ * Returns the path for the script's own output, which is empty. Torque appends a subjob's index to
+ * the file name, even to /dev/null, and would then fail to create the file.
  */
 function outputPath(tasks: number, { path }: JobScript): string {
   if (tasks === 1 || !/^[\w./+-]+$/.test(path)) return '/dev/null'
   return join(dirname(path), 'torque')
 }
 
-/** The job, or with -t some of its subjobs. */
-function chosen(target: Target): string[] {
+/** Returns the operands for the entire job or, with -t, for some of its subjobs. */
+function operands(target: Target): string[] {
   const { positions, tasks } = target
   const part = positions === 'all' || tasks === 1 ? [] : ['-t', formatIndexes(positions)]
   return [...part, idOf(target)]
 }
 
-function controlCommands(verb: ControlVerb, target: Target): BatchCommand[] {
-  switch (verb.kind) {
+function controlCommands(action: ControlVerb, target: Target): BatchCommand[] {
+  switch (action.kind) {
     case 'hold':
-      return [{ argv: ['qhold', '-h', 'u', ...chosen(target)] }]
+      return [{ argv: ['qhold', '-h', 'u', ...operands(target)] }]
     case 'release':
-      return [{ argv: ['qrls', '-h', 'u', ...chosen(target)] }]
+      return [{ argv: ['qrls', '-h', 'u', ...operands(target)] }]
     case 'suspend':
       return [{ argv: ['qsig', '-s', 'suspend', ...subjobs(target)] }]
     case 'resume':
@@ -199,7 +203,7 @@ function controlCommands(verb: ControlVerb, target: Target): BatchCommand[] {
   }
 }
 
-/** These two commands take jobs one by one. */
+/** Lists subjobs individually, as qsig and qrerun require. */
 function subjobs(target: Target): string[] {
   const { jobId, tasks, positions } = target
   if (tasks === 1) return [jobId]

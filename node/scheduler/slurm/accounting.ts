@@ -1,8 +1,8 @@
-// Asks Slurm how tasks ended that squeue no longer shows: its accounting if slurmdbd keeps one,
-// else the log of completed jobs.
+// Queries the outcome of tasks that squeue no longer reports, from slurmdbd accounting if it is
+// configured and otherwise from the job completion log.
 //
-// Invariants: an accounting that does not answer is a SchedulerFailure, never an empty answer. One
-// command asks for all tasks, whenever they ran.
+// Invariants: unresponsive accounting causes a SchedulerFailure, never an empty result. A single
+// command queries all tasks, regardless of when they ran.
 
 import { open } from 'node:fs/promises'
 import type { BatchRow, BatchShell, MissingJob } from '../batch/dialect.ts'
@@ -19,7 +19,7 @@ import {
   startOf,
 } from './output.ts'
 
-/** @throws SchedulerFailure when there is an accounting and it does not answer */
+/** @throws SchedulerFailure if accounting is configured but does not respond */
 export async function askAccounting(
   shell: BatchShell,
   missing: readonly MissingJob[],
@@ -33,16 +33,19 @@ export async function askAccounting(
   const text = await shell.ask(['sacct', ...accountingArguments(missing)], signal)
   const rows = parseAccounting(text, tags)
   if (rows.length > 0) return rows
-  // Every submission leaves a row. When the database fails slurmdbd, it prints nothing at all.
-  throw new SchedulerFailure('malformed', `sacct knows none of ${missing.length} jobs`)
+  // Every submission leaves a row. sacct prints nothing if slurmdbd cannot query its database.
+  throw new SchedulerFailure(
+    'malformed',
+    `sacct returned none of the ${missing.length} requested jobs`,
+  )
 }
 
 const accountingFields = 'JobID,State,ExitCode,Submit,Start,End,TotalCPU,MaxRSS,JobName,NodeList'
 
 /**
- * Asks by ids, because then sacct searches all times and not only today. Ids are used again, and
- * sacct shows the latest job of an id. An array is asked for as a whole: tasks that were cancelled
- * while they waited together are not found by their own ids.
+ * Queries by job ID, so that sacct searches all dates instead of only today. IDs are reused, and
+ * sacct shows the latest job for an ID. Arrays are queried by their array ID, because tasks that
+ * were cancelled while pending as a group cannot be found by their own IDs.
  */
 export function accountingArguments(jobs: readonly Pick<MissingJob, 'jobId'>[]): string[] {
   return [
@@ -56,17 +59,17 @@ export function accountingArguments(jobs: readonly Pick<MissingJob, 'jobId'>[]):
   ]
 }
 
-interface Told {
+interface AccountingEntry {
   readonly id: string
   readonly submittedSeconds: number
   readonly row: BatchRow
 }
 
-/** Reads sacct's rows of the tasks of `tags`. For a requeued task, its last run. */
+/** Parses the sacct rows of the tasks of `tags`. For a requeued task, returns its last run. */
 export function parseAccounting(text: string, tags: ReadonlySet<string>): BatchRow[] {
-  const told: Told[] = []
-  // The job whose steps follow; undefined when that job is not ours.
-  let current: Told | undefined
+  const entries: AccountingEntry[] = []
+  // The job that the following steps belong to. Undefined if it is not one of the requested jobs.
+  let current: AccountingEntry | undefined
   for (const line of text.split('\n')) {
     const fields = line.split('|')
     const [id = '', state = '', exit = '', submitted, start, end, cpu = '', memory = ''] = fields
@@ -74,7 +77,7 @@ export function parseAccounting(text: string, tags: ReadonlySet<string>): BatchR
     if (id.includes('.')) {
       const memoryBytesPeak = parseBytes(memory)
       if (!current || id !== `${current.id}.batch` || memoryBytesPeak === 0) continue
-      told[told.length - 1] = { ...current, row: { ...current.row, memoryBytesPeak } }
+      entries[entries.length - 1] = { ...current, row: { ...current.row, memoryBytesPeak } }
       continue
     }
     current = undefined
@@ -98,26 +101,27 @@ export function parseAccounting(text: string, tags: ReadonlySet<string>): BatchR
         exitCode: parseExit(exit),
         startEpochMs: parseSeconds(start) * 1_000,
         endEpochMs: parseSeconds(end) * 1_000,
-        // 0 means unknown: nothing gathers it, or a step has left no record.
+        // 0 means unknown: usage is not gathered, or a step left no record.
         ...(cpuMs === 0 ? {} : { cpuMs }),
         ...startOf(phase, parseExit(exit), nodes),
         ...killOf(phase, exit),
       },
     }
-    told.push(current)
+    entries.push(current)
   }
   const latest = new Map(
-    told
+    entries
       .toSorted((a, b) => a.submittedSeconds - b.submittedSeconds)
       .map(({ id, row }) => [`${row.tag} ${id}`, row]),
   )
-  // Tasks that waited together may have rows of their own by now. The last row counts.
+  // Tasks that were pending as a group may now have individual rows. Sort those last, so that they
+  // take precedence.
   return [...latest.values()].toSorted(
     (a, b) => Number(b.positions?.length ?? 1) - Number(a.positions?.length ?? 1),
   )
 }
 
-/** `[days-[hours:]]minutes:seconds.milliseconds` */
+/** Parses `[days-[hours:]]minutes:seconds.milliseconds`. */
 function parseCpuMs(text: string): number {
   const match = /^(?:(?:(\d{1,6})-)?(\d{1,2}):)?(\d{1,2}):(\d{1,2}(?:\.\d{1,6})?)$/.exec(text)
   const parts = match?.slice(1).map((part) => Number(part) || 0)
@@ -125,16 +129,19 @@ function parseCpuMs(text: string): number {
   return Math.round((((days * 24 + hours) * 60 + minutes) * 60 + seconds) * 1_000)
 }
 
-/** Bytes. Some versions convert them and add a unit; 0 when there is no value. */
+/** Parses a byte count, to which some versions add a unit. Returns 0 if there is no value. */
 function parseBytes(text: string): number {
   const [, count = '0', unit = ''] = /^(\d{1,15}(?:\.\d{1,6})?)([KMGT]?)$/.exec(text) ?? []
   return Math.round(Number(count) * 1_024 ** ' KMGT'.indexOf(unit || ' '))
 }
 
-/** How much is read, from its end. */
+/** Number of bytes to read from the end of the completion log. */
 const completionBytesMax = 16 * 1024 * 1024
 
-/** The end of the log that `JobCompType=jobcomp/filetxt` writes; empty when it cannot be read. */
+/**
+ * Returns the tail of the log that `JobCompType=jobcomp/filetxt` writes, or an empty string if it
+ * is unreadable.
+ */
 async function completionLog(settings: string): Promise<string> {
   const path = /^JobCompLoc\s*=\s*(\/.*)$/m.exec(settings)?.[1]
   if (!/^JobCompType\s*=\s*jobcomp\/filetxt/m.test(settings) || path === undefined) return ''

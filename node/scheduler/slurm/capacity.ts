@@ -1,7 +1,8 @@
-// Reads what Slurm's nodes can give to the tasks of this site, and why that may be nothing. Pure.
+// Parses the capacity that Slurm's nodes provide to this site's tasks, and explains why it may be
+// zero. Pure.
 //
-// Tasks go to the partitions that the config names, else to Slurm's default one. So only these
-// count: this site cannot offer what only another partition has.
+// Tasks are submitted to the configured partitions or to Slurm's default partition. Only those are
+// counted, because the site cannot offer resources of other partitions.
 
 import { compareBytes } from '../../../protocol/base/ids.ts'
 import { parseIndexes } from '../batch/indexes.ts'
@@ -9,7 +10,7 @@ import { commonNode, type Capacity, type NodeCapacity, type QueueCapacity } from
 import { largestNodes } from '../largest.ts'
 import { parseTime, phaseOf } from './output.ts'
 
-/** `-O` of sinfo(1). */
+/** Fields for `sinfo -O`. */
 export const nodeFields = [
   'NodeList',
   'Partition',
@@ -40,13 +41,13 @@ export interface NodesSeen {
   readonly reasons: NonNullable<Capacity['reasons']>
 }
 
-/** A node as one of its partitions shows it. */
+/** A node as reported for one of its partitions. */
 interface NodeRow {
   readonly node: string
   readonly partition: string
   readonly isDefault: boolean
   readonly state: string
-  /** `up` when the partition starts jobs and accepts new ones. */
+  /** `up` if the partition accepts and starts jobs. */
   readonly available: string
   readonly usable: boolean
   readonly cores: number
@@ -63,18 +64,18 @@ interface NodeRow {
 const mebibyte = 1024 * 1024
 
 /**
- * States of nodes that work and take jobs. A `planned` node, or `mixed-`, is reserved for a larger
- * job and takes shorter ones until then. The other marks are for power saving and planned restarts.
- * Left out are `*` (does not answer), `$` (maintenance) and `^` (restarts).
+ * States of nodes that are operational and accept jobs. A `planned` or `mixed-` node is reserved
+ * for a larger job and accepts shorter jobs until then. The other flags indicate power saving and
+ * scheduled reboots. Excluded are `*` (not responding), `$` (maintenance) and `^` (rebooting).
  */
 const working = /^(idle|mixed|allocated|completing|planned)[+~#%!@-]*$/
 
 /**
- * The lines of `sinfo -N`, one for each node and partition. A node of two partitions counts once in
- * the totals.
+ * Parses `sinfo -N`, which prints one line per node and partition. A node in several partitions is
+ * counted once in the totals.
  *
- * @param only names of partitions, with commas; the default partition when left out
- * @returns undefined when a line cannot be read
+ * @param only comma-separated partition names; the default partition if omitted
+ * @returns undefined if a line is malformed
  */
 export function parseNodes(text: string, only?: string): NodesSeen | undefined {
   const all: NodeRow[] = []
@@ -112,12 +113,12 @@ export function parseNodes(text: string, only?: string): NodesSeen | undefined {
 function parseNode(line: string): NodeRow | undefined {
   const fields = line.split('|').map((field) => field.trim())
   const [node = '', partition = '', state = '', cpus = '', memory, allocated, limit = ''] = fields
-  const [gres = '', gresUsed = '', available = 'up', most = ''] = fields.slice(7)
+  const [gres = '', gresUsed = '', available = 'up', maxCpus = ''] = fields.slice(7)
   const cores = /^(\d{1,9})\/(\d{1,9})\/(\d{1,9})\/(\d{1,9})$/.exec(cpus)
   const walltimeSecondsMax = parseTimeLimit(limit)
   const isUp = available === 'up' || available === ''
   const usable = working.test(state) && isUp
-  // A node that is down may not show its memory.
+  // A node that is down may not report its memory.
   const memoryBytes = usable ? mebibytes(memory) : 0
   const allocatedBytes = usable ? mebibytes(allocated) : 0
   if (!cores || walltimeSecondsMax === undefined) return undefined
@@ -132,7 +133,7 @@ function parseNode(line: string): NodeRow | undefined {
     isDefault: partition.endsWith('*'),
     cores: total,
     coresFree: usable ? Number(cores[2]) : 0,
-    coresPerTaskMax: /^\d{1,9}$/.test(most) ? Math.min(total, Number(most)) : total,
+    coresPerTaskMax: /^\d{1,9}$/.test(maxCpus) ? Math.min(total, Number(maxCpus)) : total,
     memoryBytes,
     memoryBytesFree: Math.max(0, memoryBytes - allocatedBytes),
     walltimeSecondsMax,
@@ -143,41 +144,40 @@ function parseNode(line: string): NodeRow | undefined {
 }
 
 function queueOf(name: string, rows: readonly NodeRow[]): QueueCapacity {
-  const most = (pick: (row: NodeRow) => number): number => Math.max(0, ...rows.map(pick))
+  const maxOf = (pick: (row: NodeRow) => number): number => Math.max(0, ...rows.map(pick))
   const sum = (pick: (row: NodeRow) => number): number =>
     rows.reduce((total, row) => total + pick(row), 0)
   return {
     name,
     coresTotal: sum((row) => row.cores),
     coresFree: sum((row) => row.coresFree),
-    walltimeSecondsMax: most((row) => row.walltimeSecondsMax),
-    memoryBytesPerNodeMax: most((row) => row.memoryBytes),
-    coresPerNodeMax: most((row) => row.coresPerTaskMax),
+    walltimeSecondsMax: maxOf((row) => row.walltimeSecondsMax),
+    memoryBytesPerNodeMax: maxOf((row) => row.memoryBytes),
+    coresPerNodeMax: maxOf((row) => row.coresPerTaskMax),
     nodes: largestNodes(
       rows.map(({ coresPerTaskMax: cores, memoryBytes }) => ({ cores, memoryBytes })),
     ),
   }
 }
 
-/** The most that one sentence lists. */
+/** Maximum number of items that a message lists. */
 const listedMax = 8
 
-/** Why our partitions offer nothing; empty when each offers something. */
+/** Explains why the selected partitions provide no capacity. Empty if all of them provide some. */
 function reasonsOf(
   all: readonly NodeRow[],
   only: string | undefined,
   names: readonly string[],
 ): string[] {
-  // Sorted, because Slurm's own order changes.
+  // Sort, because Slurm's order is not stable.
   const order = all.toSorted(
     (a, b) => Number(b.isDefault) - Number(a.isDefault) || compareBytes(a.partition, b.partition),
   )
   const known = [...new Set(order.map((row) => row.partition))]
-  const has =
-    known.length === 0 ? 'it shows no partition that has nodes' : `it has ${listed(known)}`
+  const has = known.length === 0 ? 'it reports no partitions with nodes' : `it has ${listed(known)}`
   const missing = names.filter((name) => !known.includes(name))
   if (only === undefined && names.length === 0) {
-    return [`Slurm has no default partition, and the configuration names none; ${has}`]
+    return [`Slurm has no default partition, and none is configured; ${has}`]
   }
   const reasons =
     missing.length === 0 ? [] : [`Slurm has no partition ${missing.join(', ')}; ${has}`]
@@ -187,30 +187,30 @@ function reasonsOf(
     if (!first || rows.some(({ usable }) => usable)) continue
     if (first.available !== 'up') {
       const state = first.available === 'inact' ? 'inactive' : first.available
-      reasons.push(`Slurm's partition ${name} starts no jobs: its state is ${state}`)
+      reasons.push(`Slurm partition ${name} is not starting jobs: its state is ${state}`)
     } else {
       const states = listed(rows.map(({ node, state }) => `${node} is ${state}`))
-      reasons.push(`no node of Slurm's partition ${name} takes work: ${states}`)
+      reasons.push(`no node in Slurm partition ${name} is available: ${states}`)
     }
   }
   return reasons
 }
 
-function listed(words: readonly string[]): string {
-  const more = words.length - listedMax
-  return `${words.slice(0, listedMax).join(', ')}${more > 0 ? ` and ${more} more` : ''}`
+function listed(items: readonly string[]): string {
+  const more = items.length - listedMax
+  return `${items.slice(0, listedMax).join(', ')}${more > 0 ? ` and ${more} more` : ''}`
 }
 
 /**
- * A time limit: `30`, `30:00`, `1:00:00`, `2-12:00:00`, `infinite`; a year and a day stands for no
- * limit.
+ * Converts a time limit to seconds: `30`, `30:00`, `1:00:00`, `2-12:00:00`, `infinite`. No limit is
+ * represented as 366 days.
  */
 export function parseTimeLimit(text: string): number | undefined {
   if (/^(infinite|unlimited)$/i.test(text.trim())) return 366 * 86_400
   return parseTime(text)
 }
 
-/** The number of GPUs in `gpu:2`, `gpu:a100:4(S:0-1),nvme:1` or `gpu:(null):2(IDX:0-1)`. */
+/** Counts the GPUs in `gpu:2`, `gpu:a100:4(S:0-1),nvme:1` or `gpu:(null):2(IDX:0-1)`. */
 export function gpusOf(gres: string): number {
   return gpuEntries(gres).reduce((sum, { count }) => sum + count, 0)
 }
@@ -219,7 +219,7 @@ function gpuModelsOf(gres: string): string[] {
   return gpuEntries(gres).flatMap(({ model, count }) => (count > 0 ? (model ?? []) : []))
 }
 
-/** Reads `gpu[:type][:no_consume][:count]`. Slurm prints a missing type as `(null)`. */
+/** Parses `gpu[:type][:no_consume][:count]`. Slurm prints a missing type as `(null)`. */
 function gpuEntries(gres: string): { readonly model?: string; readonly count: number }[] {
   const entries = gres.replaceAll(/:\(null\)|:no_consume|\([^)]*\)/g, '').split(',')
   return entries.flatMap((entry) => {
@@ -230,7 +230,7 @@ function gpuEntries(gres: string): { readonly model?: string; readonly count: nu
   })
 }
 
-/** Reads `scontrol -o show licenses`. Licences that other clusters use are included there. */
+/** Parses `scontrol -o show licenses`. The totals include licenses that other clusters use. */
 export function parseLicenses(text: string): { readonly name: string; readonly count: number }[] {
   return text.split('\n').flatMap((line) => {
     const match = /^LicenseName=(\S+) .*?\bTotal=(\d{1,9})\b/.exec(line)
@@ -242,7 +242,7 @@ function mebibytes(text: string | undefined): number | undefined {
   return /^[0-9]{1,9}$/.test(text?.trim() ?? '') ? Number(text) * mebibyte : undefined
 }
 
-/** Lines of `squeue -O ArrayTaskID:|,State:|`: how many tasks wait and run. */
+/** Counts pending and running tasks in the output of `squeue -O ArrayTaskID:|,State:|`. */
 export function parseCounts(text: string): { readonly queued: number; readonly running: number } {
   let queued = 0
   let running = 0

@@ -1,4 +1,4 @@
-// Makes the argument lists of Slurm's commands. Pure.
+// Builds the argument lists of Slurm commands. Pure.
 
 import { unreachable } from '../../../protocol/base/assert.ts'
 import type { BatchCommand, BatchRow, QueryAsk, Target } from '../batch/dialect.ts'
@@ -15,7 +15,7 @@ export interface SubmitOptions {
   readonly extraArguments: readonly string[]
 }
 
-/** One sbatch for all tasks. The script comes on its standard input. */
+/** Builds a single sbatch call for all tasks. The script is passed on standard input. */
 export function submitArguments(submission: Submission, options: SubmitOptions): string[] {
   const { tag, tasks, resources } = submission
   const partition = submission.queue ?? options.partition
@@ -27,16 +27,17 @@ export function submitArguments(submission: Submission, options: SubmitOptions):
     '--error=/dev/null',
     '--input=/dev/null',
     '--chdir=/',
-    // If Slurm started a task again by itself, it would run twice under one contract.
+    // An automatic requeue would execute a task twice under one contract.
     '--no-requeue',
-    // With a list of names, Slurm would load the user's login environment, which takes a second.
+    // With a list of names, Slurm would load the user's login environment, which takes about a
+    // second.
     '--export=ALL',
     ...(tasks.length > 1 ? [`--array=0-${tasks.length - 1}`] : []),
     ...licenseArguments(resources),
-    // Each kind of node is a component of a heterogeneous job, with its own resources.
-    ...componentsOf(resources).flatMap((words, at) => [
+    // Each node type is a component of a heterogeneous job, with its own resources.
+    ...componentsOf(resources).flatMap((args, at) => [
       ...(at > 0 ? [':'] : []),
-      ...words,
+      ...args,
       `--time=${Math.ceil(resources.walltimeSeconds / 60)}`,
       ...(partition === undefined ? [] : [`--partition=${partition}`]),
       ...(submission.guest ? ['--nice=1000'] : []),
@@ -46,7 +47,7 @@ export function submitArguments(submission: Submission, options: SubmitOptions):
   ]
 }
 
-/** How the task is spread over nodes: as it asks, else all on one. */
+/** Returns the requested distribution over nodes, or a single node by default. */
 function chunksOf(resources: Resources): readonly Chunk[] {
   if (resources.chunks && resources.chunks.length > 0) return resources.chunks
   const { coresPerTask, memoryBytesPerTask, gpusPerTask = 0 } = resources
@@ -77,8 +78,8 @@ function componentsOf(resources: Resources): string[][] {
 }
 
 /**
- * The processes, as sbatch has to be asked for them: `srun` reads the numbers of the allocation.
- * One core for each process is left out, because srun would then give a step no more than that.
+ * Builds the sbatch options for the processes, which `srun` reads from the allocation. Omits
+ * `--cpus-per-task=1`, because srun would then limit a step to one core per process.
  */
 function processArguments(
   { count, coresEach }: NonNullable<Resources['processes']>,
@@ -90,7 +91,7 @@ function processArguments(
   return [
     `--nodes=${nodes}`,
     `--ntasks=${count}`,
-    // If the last node has fewer, Slurm would count as many there as on the others.
+    // If the last node has fewer processes, Slurm would allocate as many there as on the others.
     ...(nodes > 1 && count % nodes === 0 ? [`--ntasks-per-node=${perNode}`] : []),
     ...(coresEach > 1 ? [`--cpus-per-task=${coresEach}`] : []),
     ...(coresPerNode > perNode * coresEach ? [`--mincpus=${coresPerNode}`] : []),
@@ -98,12 +99,12 @@ function processArguments(
 }
 
 function largestOf(chunks: readonly Chunk[]): Chunk {
-  const most = (pick: (chunk: Chunk) => number): number => Math.max(...chunks.map(pick))
+  const maxOf = (pick: (chunk: Chunk) => number): number => Math.max(...chunks.map(pick))
   return {
     nodes: 1,
-    coresPerNode: most((chunk) => chunk.coresPerNode),
-    memoryBytesPerNode: most((chunk) => chunk.memoryBytesPerNode),
-    gpusPerNode: most((chunk) => chunk.gpusPerNode),
+    coresPerNode: maxOf((chunk) => chunk.coresPerNode),
+    memoryBytesPerNode: maxOf((chunk) => chunk.memoryBytesPerNode),
+    gpusPerNode: maxOf((chunk) => chunk.gpusPerNode),
   }
 }
 
@@ -121,12 +122,12 @@ function licenseArguments({ licences = [] }: Resources): string[] {
   return [`--licenses=${licences.map(({ name, count }) => `${name}:${count}`).join(',')}`]
 }
 
-/** How the job script reads Slurm's variables. */
+/** Defines how the job script reads Slurm's variables. */
 export const slurmScript: ScriptDialect = {
   identity: [
     'position=${SLURM_ARRAY_TASK_ID:-0}',
     'job=${SLURM_ARRAY_JOB_ID:-$SLURM_JOB_ID}',
-    // Slurm 26.05 names a job's control group by its SLUID, unless CgroupJobIdPaths is set.
+    // Slurm 26.05 names a job's cgroup after its SLUID, unless CgroupJobIdPaths is set.
     'job_cgroup=job_$SLURM_JOB_ID',
     '{ while read -r path; do case $path in 0::*slurmstepd.scope/s*/step_*)',
     '  path=${path#*slurmstepd.scope/}; job_cgroup=${path%%/*} ;;',
@@ -140,13 +141,14 @@ export const slurmScript: ScriptDialect = {
 }
 
 /**
- * A hold is the owner's, so that both owner and operator can release it. Tasks are suspended by
- * signals to all processes: `scontrol suspend` needs an operator and gives the cores to others.
+ * Builds the commands for a control action. A job hold is a user hold, so that both the owner and
+ * an operator can release it. Tasks are suspended by signaling all their processes, because
+ * `scontrol suspend` requires an operator and releases the cores to other jobs.
  */
-export function controlCommands(verb: ControlVerb, target: Target): BatchCommand[] {
+export function controlCommands(action: ControlVerb, target: Target): BatchCommand[] {
   const name = cancelArguments(target.jobId, target.positions).join()
-  const scontrol = (...words: string[]): BatchCommand => ({ argv: ['scontrol', ...words] })
-  switch (verb.kind) {
+  const scontrol = (...args: string[]): BatchCommand => ({ argv: ['scontrol', ...args] })
+  switch (action.kind) {
     case 'hold':
       return [scontrol('uhold', name)]
     case 'release':
@@ -157,7 +159,7 @@ export function controlCommands(verb: ControlVerb, target: Target): BatchCommand
       return [{ argv: ['scancel', '--full', '--signal=CONT', name] }]
     case 'signal':
       return [{ argv: ['scancel', '--batch', '--signal=USR1', name] }]
-    // Jobs are submitted with `--no-requeue`, so a requeue is allowed for this one time.
+    // Jobs are submitted with `--no-requeue`, so requeuing is enabled only temporarily.
     case 'requeue':
       return [
         scontrol('update', `jobid=${name}`, 'requeue=1'),
@@ -165,26 +167,26 @@ export function controlCommands(verb: ControlVerb, target: Target): BatchCommand
         scontrol('update', `jobid=${name}`, 'requeue=0'),
       ]
     default:
-      return unreachable(verb)
+      return unreachable(action)
   }
 }
 
-/** The most for one poll. The next poll takes the others. */
+/** Maximum number of jobs to update per poll. The next poll handles the rest. */
 const startAgainMax = 20
 
-const farMs = 10_000
+const startDelayMsMin = 10_000
 
 /**
- * Starts requeued jobs sooner. Slurm lets one wait for two minutes, and sets that time only after
- * it has cleaned up the first run. No other job of ours waits for a time of day. Within a second of
- * the first run, its nodes would take the new run for the old one ("already killed, do not
- * launch").
+ * Advances the start time of requeued jobs. Slurm delays them by two minutes, and sets that time
+ * only after it has cleaned up the first run. No other gridnode job waits for a begin time. A short
+ * delay remains, because within a second of the first run the nodes would mistake the new run for
+ * the old one ("already killed, do not launch").
  */
 export function startAgainArguments(rows: readonly BatchRow[], nowEpochMs: number): string[][] {
   return rows
     .filter(
       ({ phase, reason, startEpochMs }) =>
-        phase === 'queued' && reason === 'BeginTime' && startEpochMs > nowEpochMs + farMs,
+        phase === 'queued' && reason === 'BeginTime' && startEpochMs > nowEpochMs + startDelayMsMin,
     )
     .slice(0, startAgainMax)
     .map(({ jobId, positions }) => [
@@ -195,8 +197,8 @@ export function startAgainArguments(rows: readonly BatchRow[], nowEpochMs: numbe
 }
 
 /**
- * `--all` for queries: without it, only root sees the jobs and nodes of hidden partitions, and
- * partitions for guests are often hidden.
+ * Queries use `--all`. Without it, only root sees the jobs and nodes of hidden partitions, and
+ * partitions for guest jobs are often hidden.
  */
 export function queryArguments({ users, onlyTag }: QueryAsk): string[] {
   const only = onlyTag === undefined ? [] : [`--name=${jobNameOf(onlyTag)}`]
@@ -213,8 +215,9 @@ export function countsArguments(partition: string | undefined): string[] {
 }
 
 /**
- * By id alone. With `--name` beside array indexes, scancel (22.05) ends all tasks of the array that
- * still wait together. So the caller makes sure that the id is still ours.
+ * Selects jobs by ID only. With `--name` and array indexes, scancel (22.05) cancels all tasks of
+ * the array that are still pending as a group. The caller must therefore verify that the ID still
+ * belongs to the driver's job.
  */
 export function cancelArguments(jobId: string, positions: readonly number[] | 'all'): string[] {
   return [positions === 'all' ? jobId : `${jobId}_[${formatIndexes(positions)}]`]

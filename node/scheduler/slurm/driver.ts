@@ -1,5 +1,5 @@
-// Runs tasks on Slurm by its commands: one sbatch for a tranche, one squeue for all tasks, scancel,
-// sinfo, and sacct for tasks that squeue no longer shows. Written against Slurm 22.05.
+// Implements the Slurm dialect: one sbatch per tranche, one squeue for all tasks, scancel, sinfo,
+// and sacct for tasks that squeue no longer reports. Developed against Slurm 22.05.
 
 import { ok, refuse } from '../../../protocol/base/outcome.ts'
 import { clock } from '../../system/clock.ts'
@@ -22,21 +22,22 @@ import {
 import { parseJobs, parseSubmitted, refusalOf } from './output.ts'
 
 export interface SlurmConfig extends BatchConfig {
-  /** slurm.conf; Slurm's own default when left out. */
+  /** Path of slurm.conf. If omitted, Slurm uses its own default. */
   readonly confPath?: string
-  /** The partitions for tasks, separated by commas; Slurm's default partition when left out. */
+  /** Comma-separated partitions for tasks. Default: Slurm's default partition. */
   readonly partition?: string
-  /** Added to every sbatch as they are, for example `--account=grid`. */
+  /** Appended unchanged to every sbatch command, for example `--account=grid`. */
   readonly extraArguments?: readonly string[]
   /**
-   * Whether Slurm is configured to end jobs that use too much memory (cgroups); false when left
-   * out.
+   * Whether Slurm is configured to kill jobs that exceed their memory limit (cgroups). Default:
+   * false.
    */
   readonly memoryEnforced?: boolean
 }
 
 /**
- * The exit code of scancel, which prints nothing, for a job that has ended: ESLURM_ALREADY_DONE.
+ * Exit code of scancel for a finished job (ESLURM_ALREADY_DONE). scancel prints nothing in that
+ * case.
  */
 const alreadyDoneCode = 2_021 % 256
 
@@ -75,13 +76,13 @@ export function slurmDialect(config: SlurmConfig): SchedulerDialect {
       }
       const jobId = parseSubmitted(result.stdout)
       if (jobId !== undefined) return ok({ jobId })
-      const words = `expected a job id of sbatch, got ${result.stdout.trim()}`
+      const words = `no job ID in the output of sbatch: ${result.stdout.trim()}`
       throw new SchedulerFailure('malformed', words)
     },
-    // If the queue is full, sbatch tries again for two minutes, and prints that at the first time.
+    // If the queue is full, sbatch retries for two minutes and reports that on the first attempt.
     readWaiting: (words) =>
       /sleeping and retrying/.test(words) ? { reason: 'full', words } : undefined,
-    query: (ask) => ({ argv: ['squeue', ...queryArguments(ask)] }),
+    query: (params) => ({ argv: ['squeue', ...queryArguments(params)] }),
     readRows(result) {
       const text = requireSuccess('squeue', result)
       const rows = parseJobs(text)
@@ -94,14 +95,14 @@ export function slurmDialect(config: SlurmConfig): SchedulerDialect {
     },
     cancel: ({ jobId, positions }) => [{ argv: ['scancel', ...cancelArguments(jobId, positions)] }],
     readCancelled(result) {
-      // A job that has ended need not be cancelled.
+      // A finished job does not need to be cancelled.
       if (result.code === 0 || result.code === alreadyDoneCode) return
       if (/invalid job id|already compl/i.test(result.stderr)) return
       throw failed('scancel', result)
     },
     control: controlCommands,
     async enter(shell, { jobId, position, directory }, signal) {
-      // srun finds a task of an array only by the task's own id.
+      // srun finds an array task only by the task's own job ID.
       const named = position === undefined ? jobId : `${jobId}_${position}`
       const own = await shell.ask(['squeue', '--all', '-h', '-j', named, '-o', '%A'], signal)
       return [
@@ -118,7 +119,7 @@ export function slurmDialect(config: SlurmConfig): SchedulerDialect {
     },
     readControlled({ kind }, result) {
       const words = result.stderr.trim()
-      // Tasks that have ended are passed over.
+      // Ignore tasks that have finished.
       if (/invalid job id|already|job has finished/i.test(words)) return undefined
       if (result.code === 0 || result.code === alreadyDoneCode) return undefined
       const failure = failed(kind, result)
@@ -128,12 +129,12 @@ export function slurmDialect(config: SlurmConfig): SchedulerDialect {
     refuse({ tasks, resources: { chunks = [] } }) {
       if (tasks.length === 1 || chunks.length < 2) return undefined
       const words =
-        'expected nodes of one kind for an array, got several: Slurm has no arrays of' +
-        ' heterogeneous jobs; submit the tasks one by one'
+        'Slurm does not support arrays of heterogeneous jobs; use a single node type or submit ' +
+        'the tasks individually'
       return { reason: 'tooLarge', words }
     },
     mend: (rows) =>
-      startAgainArguments(rows, clock.now()).map((words) => ({ argv: ['scontrol', ...words] })),
+      startAgainArguments(rows, clock.now()).map((args) => ({ argv: ['scontrol', ...args] })),
     async capacity(shell, signal) {
       const [text, counts, licenses] = await Promise.all([
         shell.ask(['sinfo', ...nodesArguments()], signal),
@@ -153,13 +154,16 @@ export function slurmDialect(config: SlurmConfig): SchedulerDialect {
   }
 }
 
-/** `scheduler.arguments` come last, so a partition that they name counts. */
-function partitionIn(words: readonly string[]): string | undefined {
-  const at = words.findLastIndex((word) => /^(--partition(=|$)|-p)/.test(word))
-  const word = words[at]
-  return word === '-p' || word === '--partition'
-    ? words[at + 1]
-    : word?.replace(/^(--partition=|-p=?)/, '')
+/**
+ * Returns the partition in `scheduler.arguments`. These come last on the command line and therefore
+ * take precedence.
+ */
+function partitionIn(args: readonly string[]): string | undefined {
+  const at = args.findLastIndex((arg) => /^(--partition(=|$)|-p)/.test(arg))
+  const arg = args[at]
+  return arg === '-p' || arg === '--partition'
+    ? args[at + 1]
+    : arg?.replace(/^(--partition=|-p=?)/, '')
 }
 
 function abilitiesOf(config: SlurmConfig): Abilities {
@@ -184,8 +188,9 @@ function abilitiesOf(config: SlurmConfig): Abilities {
 }
 
 /**
- * Without a cgroup, `JobAcctGatherParams=OverMemoryKill` ends what uses too much memory. Slurm then
- * shows a job that was killed, and as its reason a failed launch or the signal.
+ * Reports a killed script as out of memory. Without a cgroup, `JobAcctGatherParams=OverMemoryKill`
+ * kills jobs that exceed their memory limit. Slurm then reports a killed job, with a launch failure
+ * or the signal as the reason.
  */
 function overMemory(row: BatchRow): BatchRow {
   return row.scriptKilled ? { ...row, phase: 'memory', reason: '' } : row

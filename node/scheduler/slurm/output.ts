@@ -1,8 +1,8 @@
-// Reads the output of Slurm's commands. Pure, and tested with captured output of real commands.
+// Parses the output of Slurm commands. Pure. Tested against captured output of real commands.
 //
-// The commands run with SLURM_TIME_FORMAT=%s (times are seconds since 1970), SLURM_BITSTR_LEN=0
-// (lists of array indexes are not cut off) and LC_ALL=C. Fields end with `|`, which none of these
-// fields can contain.
+// The commands run with SLURM_TIME_FORMAT=%s (times in seconds since the Unix epoch),
+// SLURM_BITSTR_LEN=0 (array index lists are not truncated) and LC_ALL=C. Fields are terminated by
+// `|`, which none of these fields can contain.
 
 import type { BatchPhase, BatchRow } from '../batch/dialect.ts'
 import { parseIndexes } from '../batch/indexes.ts'
@@ -10,7 +10,7 @@ import { tagOfName } from '../batch/job-script.ts'
 import { isAlive } from '../batch/task-state.ts'
 import type { SubmitRefusal } from '../driver.ts'
 
-/** `-O` of squeue(1). */
+/** Fields for `squeue -O`. */
 export const jobFields = [
   'ArrayJobID',
   'ArrayTaskID',
@@ -27,7 +27,10 @@ export const jobFields = [
   .map((field) => `${field}:|`)
   .join(',')
 
-/** The rows of our jobs. Undefined when a line cannot be read, because then nothing is certain. */
+/**
+ * Parses the rows of gridnode jobs. Returns undefined if any line is malformed, because the output
+ * is then unreliable.
+ */
 export function parseJobs(text: string): BatchRow[] | undefined {
   const rows: BatchRow[] = []
   for (const line of text.split('\n')) {
@@ -37,13 +40,14 @@ export function parseJobs(text: string): BatchRow[] | undefined {
     const [jobId = '', index = '', state = '', name = '', start, end, exit, reason = ''] = fields
     const [priority = '', nodes = '', used = ''] = fields.slice(8)
     const tag = tagOfName(name)
-    // `--all` also shows jobs that another cluster of a federation has taken over. They run there.
+    // `--all` also lists jobs that were revoked because another cluster of a Slurm federation runs
+    // them.
     if (tag === undefined || state.startsWith('REVOKED')) continue
     const phase = phaseOf(state, reason, priority)
     const positions = index === 'N/A' || index === '' ? undefined : parseIndexes(index)
     if (!/^[0-9]+$/.test(jobId) || phase === undefined || positions === null) return undefined
     const lasted = parseSeconds(end) - parseSeconds(start)
-    const stoodBack = isAlive(phase) ? 0 : lasted - (parseTime(used) ?? lasted)
+    const suspendedSeconds = isAlive(phase) ? 0 : lasted - (parseTime(used) ?? lasted)
     rows.push({
       jobId,
       positions,
@@ -52,7 +56,7 @@ export function parseJobs(text: string): BatchRow[] | undefined {
       reason: reasonOf(state, reason),
       startEpochMs: parseSeconds(start) * 1_000,
       endEpochMs: parseSeconds(end) * 1_000,
-      ...(stoodBack > 0 && { suspendedMs: stoodBack * 1_000 }),
+      ...(suspendedSeconds > 0 && { suspendedMs: suspendedSeconds * 1_000 }),
       exitCode: parseExit(exit ?? ''),
       ...startOf(phase, parseExit(exit ?? ''), nodes),
       ...killOf(phase, exit ?? ''),
@@ -61,44 +65,47 @@ export function parseJobs(text: string): BatchRow[] | undefined {
   return rows
 }
 
-/** Reasons for which Slurm itself ends jobs. */
+/** Messages for the states in which Slurm itself terminates jobs. */
 const causes: Readonly<Record<string, string>> = {
-  PREEMPTED: "a job of the site took the task's place",
-  DEADLINE: 'it had reached its deadline',
-  NODE_FAIL: 'its node failed',
-  BOOT_FAIL: 'its node did not start',
+  PREEMPTED: 'preempted by a job of the site',
+  DEADLINE: 'the job reached its deadline',
+  NODE_FAIL: 'the compute node failed',
+  BOOT_FAIL: 'the compute node failed to boot',
 }
 
-/** Slurm's reason or ours. sacct names the user who cancelled a job: `CANCELLED by 0`. */
+/**
+ * Returns Slurm's reason, or a message derived from the state. sacct includes the user who
+ * cancelled a job: `CANCELLED by 0`.
+ */
 export function reasonOf(state: string, reason = 'None'): string {
   if (reason !== 'None') return reason
   return causes[state.trim()] ?? /^CANCELLED by \d+/.exec(state.trim())?.[0] ?? ''
 }
 
 /**
- * Whether the job has started. Slurm cancels a job whose prolog fails, if it may not requeue it.
+ * Detects a failed launch. Slurm cancels a job whose prolog fails if the job cannot be requeued.
  *
- * @param nodes the field NodeList of squeue, sacct or the log of completed jobs
+ * @param nodes the NodeList field of squeue, sacct or the job completion log
  */
 export function startOf(
   phase: BatchPhase,
   exitCode: number,
   nodes: string,
 ): Pick<BatchRow, 'startFailed'> {
-  const had = !/^(|\(null\)|None assigned)$/.test(nodes.trim())
-  return phase === 'cancelled' && exitCode === 0 && had ? { startFailed: true } : {}
+  const hadNodes = !/^(|\(null\)|None assigned)$/.test(nodes.trim())
+  return phase === 'cancelled' && exitCode === 0 && hadNodes ? { startFailed: true } : {}
 }
 
 /**
- * Reasons of jobs that Slurm itself has held because they cannot start. Nobody asked for that, and
- * nobody will release them.
+ * Reasons for which Slurm itself holds jobs that cannot start. No user requested such a job hold,
+ * so none will release it.
  */
 const heldBySlurm = /^(launch failed|user env retrieval failed|JobHoldMaxRequeue|BadConstraints)/
 
 /**
- * Reads a JOB STATE CODE of squeue(1); undefined for an unknown one.
+ * Maps a JOB STATE CODE of squeue(1) to a phase. Returns undefined for an unknown code.
  *
- * @param priority 0 for a job that is held, whatever its reason says
+ * @param priority 0 for a held job, regardless of its reason
  */
 export function phaseOf(state: string, reason = '', priority = ''): BatchPhase | undefined {
   switch (state.trim().split(/[ +]/)[0]) {
@@ -110,7 +117,7 @@ export function phaseOf(state: string, reason = '', priority = ''): BatchPhase |
     case 'SPECIAL_EXIT':
       if (priority !== '0' && !/^JobHeld(User|Admin)$/.test(reason)) return 'queued'
       return heldBySlurm.test(reason) ? 'stuck' : 'held'
-    // COMPLETING jobs still have processes, or Slurm does not know yet that they have none.
+    // COMPLETING jobs still have processes, or Slurm has not yet confirmed that they have none.
     case 'RUNNING':
     case 'CONFIGURING':
     case 'COMPLETING':
@@ -130,7 +137,8 @@ export function phaseOf(state: string, reason = '', priority = ''): BatchPhase |
       return 'memory'
     case 'CANCELLED':
       return 'cancelled'
-    // The site has ended these for reasons of its own. Slurm may not requeue a job of ours.
+    // The site terminated these jobs for its own reasons. Slurm is not allowed to requeue gridnode
+    // jobs.
     case 'PREEMPTED':
     case 'DEADLINE':
     case 'NODE_FAIL':
@@ -142,7 +150,10 @@ export function phaseOf(state: string, reason = '', priority = ''): BatchPhase |
   }
 }
 
-/** A wait status as squeue prints it (`768`), or `3:0` as other versions and commands do. */
+/**
+ * Parses a wait status as squeue prints it (`768`), or the `3:0` format of other versions and
+ * commands.
+ */
 export function parseExit(text: string): number {
   const pair = /^(\d+):(\d+)$/.exec(text.trim())
   const code = pair ? Number(pair[1]) : Number(text.trim()) >> 8
@@ -150,12 +161,15 @@ export function parseExit(text: string): number {
   return signal > 0 ? 128 + signal : code & 0xff
 }
 
-/** A script that itself ends with 137, as its task did, is shown as `35072` or `137:0`. */
+/**
+ * Detects a script killed by SIGKILL. A script that exits with its task's code 137 is reported as
+ * `35072` or `137:0` instead.
+ */
 export function killOf(phase: BatchPhase, exit: string): Pick<BatchRow, 'scriptKilled'> {
   return phase === 'exited' && /^(9|0:9)$/.test(exit.trim()) ? { scriptKilled: true } : {}
 }
 
-/** `5:07`, `1:00:00`, `2-12:00:00`, and minutes alone; in seconds. */
+/** Converts `5:07`, `1:00:00`, `2-12:00:00` or a number of minutes to seconds. */
 export function parseTime(text: string): number | undefined {
   const match = /^(?:(\d{1,9})-)?(\d{1,9})(?::(\d{1,9}))?(?::(\d{1,9}))?$/.exec(text.trim())
   if (!match) return undefined
@@ -166,18 +180,21 @@ export function parseTime(text: string): number | undefined {
   return parts.length === 3 ? a * 3_600 + b * 60 + c : a * 60 + b
 }
 
-/** Since 1970; 0 for `N/A`, `Unknown`, `None` and the like. */
+/**
+ * Parses seconds since the Unix epoch. Returns 0 for `N/A`, `Unknown`, `None` and similar values.
+ */
 export function parseSeconds(text: string | undefined): number {
   return /^[0-9]{1,12}$/.test(text?.trim() ?? '') ? Number(text) : 0
 }
 
-/** `sbatch --parsable`: the job's id, perhaps with `;cluster`. */
+/** Parses the output of `sbatch --parsable`: the job ID, optionally followed by `;cluster`. */
 export function parseSubmitted(text: string): string | undefined {
   return /^([0-9]+)(?:;\S+)?\s*$/.exec(text.trim())?.[1]
 }
 
 /**
- * The rows of the tasks of `tags` in the log of jobcomp/filetxt. For each task the last row counts.
+ * Parses the tasks of `tags` in the jobcomp/filetxt log. The last row of each task takes
+ * precedence.
  */
 export function parseCompletions(text: string, tags: ReadonlySet<string>): BatchRow[] {
   const rows: BatchRow[] = []
@@ -193,7 +210,7 @@ export function parseCompletions(text: string, tags: ReadonlySet<string>): Batch
       phase,
       jobId: / ArrayJobId=(\d+)/.exec(line)?.[1] ?? /^JobId=(\d+)/.exec(line)?.[1] ?? '',
       positions: index === undefined ? undefined : [Number(index)],
-      // The log has times of day without a zone.
+      // The timestamps in the log have no time zone.
       startEpochMs: 0,
       endEpochMs: 0,
       reason: '',
@@ -206,15 +223,15 @@ export function parseCompletions(text: string, tags: ReadonlySet<string>): Batch
 }
 
 const noAccount =
-  "the job's user has no such account here: let an administrator add him" +
-  ' (sacctmgr add user NAME account=ACCOUNT), or name another in scheduler.arguments' +
-  ' (--account=ACCOUNT)'
+  "the job's user is not associated with this account: ask an administrator to add the user " +
+  '(sacctmgr add user NAME account=ACCOUNT), or set another account in scheduler.arguments ' +
+  '(--account=ACCOUNT)'
 
 /**
- * Slurm's own messages (slurm_errno.c) for a controller that did not answer, where sbatch prints
- * nothing else. A site's own refusal may contain any word.
+ * Matches Slurm's own messages (slurm_errno.c) for an unresponsive controller, but only at the
+ * start of a line, because a site's custom rejection message may contain any text.
  */
-const noAnswer = new RegExp(
+const unreachableText = new RegExp(
   `^(Batch job submission failed: )?(${[
     'Unable to contact slurm controller',
     'Socket timed out',
@@ -233,11 +250,11 @@ const noAnswer = new RegExp(
 )
 
 /**
- * The meaning of refusals; the first that fits counts. Any other means that the site is set up
- * wrongly.
+ * Maps rejection messages to reasons; the first match wins. Any other message indicates a
+ * misconfigured site.
  */
-const refusals: readonly (readonly [reason: SubmitRefusal['reason'], says: RegExp])[] = [
-  // Limits of the moment: the number of queued jobs, by user, by account or in all.
+const refusals: readonly (readonly [reason: SubmitRefusal['reason'], pattern: RegExp])[] = [
+  // Temporary limits: the number of queued jobs per user, per account or in total.
   [
     'full',
     new RegExp(
@@ -263,7 +280,7 @@ const refusals: readonly (readonly [reason: SubmitRefusal['reason'], says: RegEx
       'i',
     ),
   ],
-  // Limits of a job's size; the first is the name of a limit: QOSMaxWallDurationPerJobLimit.
+  // Job size limits. The first pattern matches limit names such as QOSMaxWallDurationPerJobLimit.
   [
     'tooLarge',
     new RegExp(
@@ -283,17 +300,18 @@ const refusals: readonly (readonly [reason: SubmitRefusal['reason'], says: RegEx
       'i',
     ),
   ],
-  // Without the name of a limit it may be any. Most sites limit the number of queued jobs.
+  // A message without a limit name could refer to any limit. Most sites limit the number of queued
+  // jobs.
   ['full', /violates accounting\/QOS policy/i],
 ]
 
-/** Why sbatch refuses; undefined when the controller has not answered it. */
+/** Classifies an sbatch error. Returns undefined if the controller did not respond. */
 export function refusalOf(stderr: string): SubmitRefusal | undefined {
-  const said = stderr.replaceAll(/^sbatch: (error: )?/gm, '').trim()
-  if (said === '' || noAnswer.test(said)) return undefined
-  const words = said.replaceAll('\n', '; ')
-  // Also printed where the user has no association and accounting is enforced.
+  const output = stderr.replaceAll(/^sbatch: (error: )?/gm, '').trim()
+  if (output === '' || unreachableText.test(output)) return undefined
+  const words = output.replaceAll('\n', '; ')
+  // Also printed if the user has no association and accounting is enforced.
   if (/invalid account/i.test(words)) return { reason: 'refused', words: `${words}; ${noAccount}` }
-  const reason = refusals.find(([, says]) => says.test(words))?.[0] ?? 'refused'
+  const reason = refusals.find(([, pattern]) => pattern.test(words))?.[0] ?? 'refused'
   return { reason, words }
 }
