@@ -1,4 +1,5 @@
-// The part of `gridnode balance` that lists what authorities owe for work on their allocations.
+// Formats the section of `gridnode balance` that lists what authorities owe for work charged to
+// their allocations.
 
 import type { AllocationBalance } from '../../protocol/accounting/allocation-account.ts'
 import type { Context } from '../base/command.ts'
@@ -20,6 +21,6 @@ export function allocationText(
       ],
       rows.map(({ site, accepted, paid, net }) => [site, ...[accepted, paid, net].map(amountText)]),
       { width: terminal.out.columns(), style },
-    ) + "\n'gridnode invoice' and 'gridnode ledger settle' take --allocations for this work\n"
+    ) + "\nuse --allocations with 'gridnode invoice' and 'gridnode ledger settle' for these\n"
   )
 }

@@ -1,4 +1,4 @@
-// The age, due date and value of the debts that `gridnode balance` lists.
+// Computes the age, due date and value of the debts that `gridnode balance` lists.
 
 import { ageOfDebt, type DebtAge } from '../../protocol/accounting/debt-age.ts'
 import type { HistoryEvent } from '../../protocol/accounting/history.ts'
@@ -13,13 +13,13 @@ export interface AgedDebt extends DebtAge {
   readonly debtor: SiteName
   readonly creditor: SiteName
   readonly ageDays: number
-  /** The whole debt, as a decimal string. */
+  /** The total debt, as a decimal string. */
   readonly money?: { readonly currency: string; readonly amount: string }
 }
 
 export interface DebtAges {
   take(event: HistoryEvent): void
-  /** `net` is positive if `site` owes us. Undefined: nothing is owed. */
+  /** Returns undefined if nothing is owed. `net` is positive if `site` is the debtor. */
   of(
     balance: { readonly site: SiteName; readonly net: bigint },
     terms: InvoiceTerms,
@@ -30,9 +30,11 @@ export interface DebtAges {
 const dayMs = 86_400_000
 
 export function openDebtAges(us: SiteName): DebtAges {
-  /** By `creditor>debtor`, then by the start of the day. */
+  /** Keyed by `creditor>debtor`, then by the start of the day. */
   const charges = new Map<string, Map<number, bigint>>()
-  /** An overpayment is a debt that no charge explains, and dates from the last settlement. */
+  /**
+   * An overpayment creates a debt without a matching charge, which dates from the last settlement.
+   */
   const settledEpochMs = new Map<SiteName, number>()
   return {
     take(event) {

@@ -1,4 +1,4 @@
-// An invoice as an HTML page to print.
+// Renders an invoice as a printable HTML page.
 
 import { headFacts, type InvoiceHead } from '../../protocol/accounting/invoice-document.ts'
 import type { Invoice, InvoiceLine } from '../../protocol/accounting/invoice.ts'
@@ -8,7 +8,7 @@ import { amountText, customer } from './invoice-text.ts'
 import { periodText, type NamedPeriod } from './period.ts'
 import { numberCell, printedPage, tableHead } from './printed-page.ts'
 
-/** Where the amounts come from: the end of the log that was read. */
+/** Identifies the ledger from which the amounts were computed, and its length at that time. */
 export interface Provenance {
   readonly book: string
   readonly entries: number
@@ -29,7 +29,7 @@ export function invoiceHtml(
     [them, us],
   ] as const) {
     const part = lines.filter(({ creditor }) => creditor === host)
-    const heading = `What ${host} ran for ${customer(invoice, home)}`
+    const heading = `Work run by ${host} for ${customer(invoice, home)}`
     if (part.length > 0) sections.push(...linesHtml(heading, part))
   }
   if (settlements.length > 0) sections.push(...settlementsHtml(invoice))
@@ -41,15 +41,15 @@ export function invoiceHtml(
     element('h2', {}, 'Summary'),
     summaryHtml(invoice),
     ...sections,
-    element('h2', {}, 'Where this comes from'),
+    element('h2', {}, 'Source'),
     element(
       'p',
       { class: 'small' },
-      `Computed ${instant(provenance.madeEpochMs)} from the first ` +
+      `Generated ${instant(provenance.madeEpochMs)} from the first ` +
         `${plural(provenance.entries, 'entry', 'entries')} of the ledger of ${us} ` +
-        `(${provenance.book}). Each amount was accepted by a signed statement at the entry ` +
-        'that its line names, for the usage whose hash stands below it. Whoever has an export ' +
-        'of either ledger finds both with gridnode verify and gridnode invoice.',
+        `(${provenance.book}). Each line shows the ledger entry of the signed statement that ` +
+        'accepted the amount, and the hash of the usage statement. Both can be checked against ' +
+        'an export of either ledger with gridnode verify and gridnode invoice.',
     ),
   )
 }
@@ -82,20 +82,20 @@ function summaryHtml(invoice: Invoice): MarkupElement {
     const owed = amount === 0n ? 'nothing is owed' : `${debtor} owes ${creditor}`
     return row(`${when}: ${owed}`, amount < 0n ? -amount : amount, kind)
   }
-  const rows = [balance('Before', openingBalance)]
+  const rows = [balance('Opening balance', openingBalance)]
   for (const [host, home, sums] of [
     [us, them, owedToUs],
     [them, us, owedByUs],
   ] as const) {
     if (sums.lines > 0) {
-      rows.push(row(`${host} ran for ${home}: ${plural(sums.lines, 'item')}`, sums.amount))
+      rows.push(row(`Run by ${host} for ${home}: ${plural(sums.lines, 'item')}`, sums.amount))
     }
-    if (sums.granted > 0n) rows.push(row('of it paid by allocations', sums.granted))
+    if (sums.granted > 0n) rows.push(row('of which paid by allocations', sums.granted))
     if (sums.settled > 0n) rows.push(row(`Settled by ${home}`, sums.settled))
   }
-  rows.push(balance('After', closingBalance, 'total'))
+  rows.push(balance('Closing balance', closingBalance, 'total'))
   for (const { creditor, claimed, disputed } of open) {
-    if (claimed > 0n) rows.push(row(`Claimed by ${creditor}, not accepted yet`, claimed))
+    if (claimed > 0n) rows.push(row(`Claimed by ${creditor}, not yet accepted`, claimed))
     if (disputed > 0n) rows.push(row(`Claimed by ${creditor}, disputed`, disputed))
   }
   return element(
@@ -124,7 +124,7 @@ function linesHtml(title: string, lines: readonly InvoiceLine[]): MarkupElement[
           'span',
           { class: 'sid' },
           `usage ${line.usage.index}: ${line.usage.sid} hold ${line.hold}` +
-            (line.grant === '' ? '' : ` paid by the allocation ${line.grant}`),
+            (line.grant === '' ? '' : ` paid by allocation ${line.grant}`),
         ),
       ),
       numberCell(String(line.used.tasks)),
@@ -135,7 +135,7 @@ function linesHtml(title: string, lines: readonly InvoiceLine[]): MarkupElement[
   )
   const head = tableHead([
     ['Entry', true],
-    ['Accepted, and for what', false],
+    ['Accepted / usage', false],
     ['Tasks', true],
     ['Core s', true],
     ['GiB s', true],
@@ -165,7 +165,7 @@ function settlementsHtml({ settlements }: Invoice): MarkupElement[] {
   const head = tableHead([
     ['Entry', true],
     ['Agreed', false],
-    ['How', false],
+    ['Method', false],
     ['Reference', false],
     ['Credits', true],
   ])

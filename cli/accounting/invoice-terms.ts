@@ -1,4 +1,4 @@
-// Gets the billing settings for `invoice` and `balance` from the daemon.
+// Fetches the billing settings for `invoice` and `balance` from the daemon.
 
 import { defaultTerms, type InvoiceTerms } from '../../protocol/rules/jobs/users/billing-rules.ts'
 import type { Context } from '../base/command.ts'

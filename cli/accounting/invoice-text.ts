@@ -1,11 +1,11 @@
-// Writes an invoice as text and as JSON.
+// Formats an invoice as text or JSON.
 
 import { headFacts, type InvoiceHead } from '../../protocol/accounting/invoice-document.ts'
 import type { Invoice, InvoiceLine, InvoiceSums } from '../../protocol/accounting/invoice.ts'
 import { credits, instant, plural, table, type Style } from '../base/output.ts'
 import { periodText, type NamedPeriod } from './period.ts'
 
-/** One document; amounts are decimal strings of microcredits, times epoch ms. */
+/** Formats one JSON document. Amounts are decimal strings of microcredits; times are epoch ms. */
 export function invoiceJson(invoice: Invoice, period: NamedPeriod, head?: InvoiceHead): string {
   const { runs: _, ...rest } = invoice
   const plain = (__: string, value: unknown): unknown =>
@@ -36,7 +36,7 @@ export function invoiceText(
   ] as const) {
     const part = lines.filter(({ creditor }) => creditor === host)
     if (part.length === 0) continue
-    parts.push(`what ${host} ran for ${customer(invoice, home)}\n${linesText(part, layout)}`)
+    parts.push(`work run by ${host} for ${customer(invoice, home)}\n${linesText(part, layout)}`)
   }
   if (settlements.length > 0) parts.push(`settlements\n${settlementsText(invoice, layout)}`)
   parts.push(summaryText(invoice))
@@ -47,7 +47,7 @@ export function customer({ account }: Invoice, site: string): string {
   return account === 'allocations' ? `allocations of ${site}` : site
 }
 
-/** `0.025` without its unit. */
+/** Formats credits without the unit, such as `0.025`. */
 export function amountText(amount: bigint): string {
   return credits(String(amount))
 }
@@ -143,7 +143,7 @@ function sumRows(
 ): (readonly [string, string])[] {
   const rows: (readonly [string, string])[] = []
   if (lines > 0) rows.push([`${ran}, ${plural(lines, 'item')}`, amountText(amount)])
-  if (granted > 0n) rows.push(['  of it paid by allocations', amountText(granted)])
+  if (granted > 0n) rows.push(['  of which paid by allocations', amountText(granted)])
   if (settled > 0n) rows.push([settledBy, amountText(settled)])
   return rows
 }

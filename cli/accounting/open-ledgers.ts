@@ -1,8 +1,8 @@
-// Opens the ledgers that a command reads: verified exports, or the log of the local node. Both give
-// their statements one by one, so that memory does not grow with the log.
+// Opens the ledgers that a command reads: verified exports, or the local daemon's ledger.
+// Statements are streamed, so memory usage does not depend on the length of the ledger.
 //
-// Invariants: an export is read only after all given exports have been verified against one
-// another. What is read later must be the same: it must have the root of the signed checkpoint.
+// Invariants: an export is read only after all given exports have been verified against each other.
+// The entries read afterwards must hash to the root of the signed checkpoint.
 
 import { resolve } from 'node:path'
 import type { LedgerNote, LedgerSummary } from '../../node/http/api/ledger.ts'
@@ -27,28 +27,28 @@ import { findLogs } from '../verify/log-files.ts'
 import { verifyLogs } from '../verify/verify.ts'
 
 export interface Book {
-  /** The site that writes the log. */
+  /** The site that owns the ledger. */
   readonly site: SiteName
-  /** The name for people: a directory, or the node. */
+  /** Display name: a directory, or the daemon. */
   readonly name: string
   readonly entries: number
   statements(signal: AbortSignal): AsyncIterable<LoggedStatement>
 }
 
 export interface Books {
-  /** Sorted by the sites' names, one for each site. */
+  /** One ledger per site, sorted by site name. */
   readonly books: readonly Book[]
   readonly origin: 'exports' | 'node'
 }
 
-/** The exports in the directories; without directories, the log of the local node. */
+/** Opens the exports in the given directories or, if there are none, the local daemon's ledger. */
 export async function openBooks(context: Context, directories: readonly string[]): Promise<Books> {
   return directories.length > 0
-    ? { books: await exportedBooks(context, directories), origin: 'exports' }
-    : { books: [await liveBook(context)], origin: 'node' }
+    ? { books: await exportedLedgers(context, directories), origin: 'exports' }
+    : { books: [await liveLedger(context)], origin: 'node' }
 }
 
-/** Stops the work on Ctrl-C, and throws a failure with exit code 130. */
+/** Runs `work`. Ctrl-C aborts it and throws a failure with exit code 130. */
 export async function interruptible<T>(
   context: Context,
   work: (signal: AbortSignal) => Promise<T>,
@@ -67,25 +67,26 @@ export async function interruptible<T>(
   }
 }
 
-/** Reads a whole log, and returns its history at the end. */
+/** Replays an entire ledger and returns the resulting history. */
 export async function walkBook(
   context: Context,
-  book: Book,
+  ledger: Book,
   onEvent: (event: HistoryEvent, history: History) => void,
 ): Promise<{ readonly history: History; readonly members: ReadonlySet<SiteName> }> {
   const { terminal } = context
-  const history = openHistory(book.site)
+  const history = openHistory(ledger.site)
   const members = new Set<SiteName>()
   const line = liveLine(terminal.err, () => terminal.nowEpochMs())
   try {
     return await interruptible(context, async (signal) => {
-      for await (const logged of book.statements(signal)) {
+      for await (const logged of ledger.statements(signal)) {
         const { statement, index } = logged
         if (statement.kind === 'genesis') members.add(statement.from)
         for (const event of history.take(logged)) onEvent(event, history)
         if (index % 256 === 0) {
           line.show(
-            `${bar(index, book.entries, 26)} ${index} of ${book.entries} entries  ` + book.name,
+            `${bar(index, ledger.entries, 26)} ${index} of ${ledger.entries} entries  ` +
+              ledger.name,
           )
         }
       }
@@ -96,9 +97,9 @@ export async function walkBook(
   }
 }
 
-async function exportedBooks(context: Context, directories: readonly string[]): Promise<Book[]> {
+async function exportedLedgers(context: Context, directories: readonly string[]): Promise<Book[]> {
   const { terminal } = context
-  const inputs = await findLogs(directories.map((word) => resolve(terminal.cwd, word)))
+  const inputs = await findLogs(directories.map((arg) => resolve(terminal.cwd, arg)))
   const line = liveLine(terminal.err, () => terminal.nowEpochMs())
   try {
     const report = await interruptible(context, (signal) =>
@@ -115,7 +116,7 @@ async function exportedBooks(context: Context, directories: readonly string[]): 
     }
     return [...longest.values()]
       .toSorted((a, b) => (a.site < b.site ? -1 : 1))
-      .map((log) => exportedBook(log, inputs.find(({ name }) => name === log.path) as LogFiles))
+      .map((log) => exportedLedger(log, inputs.find(({ name }) => name === log.path) as LogFiles))
   } finally {
     line.clear()
   }
@@ -128,16 +129,16 @@ function unverified(report: VerifyReport, directories: readonly string[]): Comma
   const what = finding
     ? `${finding.site}${where} [${finding.rule}] ${finding.detail} (${finding.path})`
     : unusable
-      ? `${unusable.path} is no ledger: ${unusable.detail}`
-      : 'there is no ledger'
+      ? `${unusable.path} is not a ledger: ${unusable.detail}`
+      : 'no ledger found'
   return failure(
     'unverified',
-    'nothing is computed from ledgers that do not verify: ' +
-      `${what}. 'gridnode verify ${directories.map(shellWord).join(' ')}' tells all of it.`,
+    `ledger verification failed: ${what}. Run 'gridnode verify ` +
+      `${directories.map(shellWord).join(' ')}' for the full report.`,
   )
 }
 
-function exportedBook(log: LogReport, files: LogFiles): Book {
+function exportedLedger(log: LogReport, files: LogFiles): Book {
   return {
     site: log.site,
     name: log.path,
@@ -149,8 +150,8 @@ function exportedBook(log: LogReport, files: LogFiles): Book {
         if (bundle.kind === 'unreadable') {
           throw failure(
             'incomplete',
-            `${log.path}: ${bundle.detail}; accounts need every entry ` +
-              'from the first on, so give an export that was not pruned',
+            `${log.path}: ${bundle.detail}; accounting requires every entry, so use an export ` +
+              'that has not been pruned',
           )
         }
         for (const entry of bundle.entries) {
@@ -160,20 +161,20 @@ function exportedBook(log: LogReport, files: LogFiles): Book {
         }
       }
       if (!sameBytes(root(frontier), fromHex(log.root) ?? new Uint8Array())) {
-        throw failure('unverified', `${log.path} was changed while it was read; export it again`)
+        throw failure('unverified', `${log.path} changed while it was being read; export it again`)
       }
     },
   }
 }
 
-async function liveBook(context: Context): Promise<Book> {
+async function liveLedger(context: Context): Promise<Book> {
   const client = context.client()
   const { site: name, entries } = await client.get<LedgerSummary>('/v1/ledger')
   const site = parseSiteName(name)
-  if (!site) throw new Error(`the node calls itself '${name}', which is no site's name`)
+  if (!site) throw new Error(`the daemon reported an invalid site name '${name}'`)
   return {
     site,
-    name: `the node of ${site}`,
+    name: `the daemon of ${site}`,
     entries,
     async *statements(signal) {
       const notes = client.lines<LedgerNote>('/v1/ledger/notes', { from: 0 }, signal)
@@ -184,51 +185,56 @@ async function liveBook(context: Context): Promise<Book> {
 
 function logged(index: number, note: string): LoggedStatement {
   const parsed = parseStatement(note)
-  if (!parsed.ok) throw failure('unverified', `entry ${index} is no statement this version knows`)
+  if (!parsed.ok)
+    throw failure('unverified', `entry ${index} is not a statement supported by this version`)
   const { sid, statement }: ParsedStatement = parsed.value
   return { index, sid, statement }
 }
 
-/** The log of the observer: the site that --as names, or the only one there is. */
+/** Selects the ledger to report from: that of the site given by --as, or the only candidate. */
 export function chooseBook(
-  { books, origin }: Books,
+  { books: ledgers, origin }: Books,
   { as, other }: { readonly as: string | undefined; readonly other: SiteName | undefined },
 ): Book {
-  const names = books.map(({ site }) => site).join(', ')
+  const names = ledgers.map(({ site }) => site).join(', ')
   if (as !== undefined) {
-    const chosen = books.find(({ site }) => site === as)
+    const chosen = ledgers.find(({ site }) => site === as)
     if (chosen) return chosen
     throw origin === 'node'
-      ? usageFailure(`the node is that of ${names}; for ${as} give its export with --from DIR`)
-      : usageFailure(`--as ${as}: its ledger was not given; given are those of ${names}`)
+      ? usageFailure(
+          `the local site is ${names}; to report as ${as}, specify its export with --from DIR`,
+        )
+      : usageFailure(
+          `--as ${as}: the ledger of this site was not specified; available ledgers: ${names}`,
+        )
   }
-  const [first, second] = books.filter(({ site }) => site !== other)
+  const [first, second] = ledgers.filter(({ site }) => site !== other)
   if (first && !second) return first
   if (!first) {
     throw usageFailure(
       origin === 'node'
-        ? `${other} is this site itself; expected another one`
-        : `only the ledger of ${other} itself was given; expected that of another site, too`,
+        ? `${other} is the local site; specify another site`
+        : `only the ledger of ${other} was specified; the ledger of another site is also required`,
     )
   }
-  throw usageFailure(`ledgers of ${names} were given: say with --as SITE whose account it is`)
+  throw usageFailure(`found the ledgers of ${names}; select one with --as SITE`)
 }
 
-/** Throws a usage failure. */
-export function siteArgument(word: string | undefined): SiteName {
-  const site = parseSiteName(word ?? '')
+/** Parses a site name. Throws a usage failure if it is invalid. */
+export function siteArgument(arg: string | undefined): SiteName {
+  const site = parseSiteName(arg ?? '')
   if (site) return site
   throw usageFailure(
-    `expected a site's name such as b.example, got ${word === undefined ? 'nothing' : `'${word}'`}`,
+    `expected a site name such as b.example, got ${arg === undefined ? 'nothing' : `'${arg}'`}`,
   )
 }
 
-/** Throws a failure unless the log has the site as a member of the federation. */
-export function expectMember(site: SiteName, members: ReadonlySet<SiteName>, book: Book): void {
+/** Throws a failure unless the ledger records the site as a member of the federation. */
+export function expectMember(site: SiteName, members: ReadonlySet<SiteName>, ledger: Book): void {
   if (members.has(site)) return
   throw failure(
     'not_found',
-    `the ledger of ${book.site} knows no site ${site}; known are ` +
+    `site ${site} not found in the ledger of ${ledger.site}; known sites: ` +
       [...members].toSorted((a, b) => (a < b ? -1 : 1)).join(', '),
   )
 }

@@ -1,4 +1,4 @@
-// Reads a period of an invoice or report: a month, or days with the last one included, all UTC.
+// Parses the period of an invoice or report: a month or an inclusive range of days, in UTC.
 
 import type { Period } from '../../protocol/accounting/invoice.ts'
 import { usageFailure } from '../base/failure.ts'
@@ -10,14 +10,14 @@ export interface NamedPeriod extends Period {
 
 const dayMs = 86_400_000
 
-/** All that a log can have. */
+/** The period that covers the entire ledger. */
 export const allTime: NamedPeriod = {
   name: 'all',
   fromEpochMs: 0,
   untilEpochMs: Number.MAX_SAFE_INTEGER,
 }
 
-/** Throws a usage failure that says what was expected. */
+/** Parses the value of --period. Throws a usage failure if it is invalid. */
 export function parsePeriod(text: string | undefined): NamedPeriod {
   if (text === undefined) return allTime
   const month = /^([0-9]{4})-([0-9]{2})$/.exec(text)
@@ -32,17 +32,17 @@ export function parsePeriod(text: string | undefined): NamedPeriod {
   const [fromEpochMs, lastEpochMs] = [parseDay(first), parseDay(last)]
   if (fromEpochMs !== undefined && lastEpochMs !== undefined && more === undefined) {
     if (lastEpochMs < fromEpochMs) {
-      throw usageFailure(`--period: ${last} is before ${first}; expected the earlier day first`)
+      throw usageFailure(`--period: ${last} is before ${first}; specify the earlier date first`)
     }
     return { name: text, fromEpochMs, untilEpochMs: lastEpochMs + dayMs }
   }
   throw usageFailure(
-    '--period: expected a month such as 2026-03 or days such as ' +
-      `2026-03-01..2026-03-14, got '${text}'`,
+    '--period: expected a month such as 2026-03 or a range such as 2026-03-01..2026-03-14, got ' +
+      `'${text}'`,
   )
 }
 
-/** The first millisecond of a day that exists. */
+/** Returns the first millisecond of a day, or undefined if the date is invalid. */
 export function parseDay(text: string | undefined): number | undefined {
   const parts = /^([0-9]{4})-([0-9]{2})-([0-9]{2})$/.exec(text ?? '')
   if (!parts) return undefined
@@ -53,9 +53,9 @@ export function parseDay(text: string | undefined): number | undefined {
     : undefined
 }
 
-/** `2026-03-01 to 2026-03-31`, the last day included. */
+/** Formats a period as an inclusive range, such as `2026-03-01 to 2026-03-31`. */
 export function periodText({ name, fromEpochMs, untilEpochMs }: NamedPeriod): string {
-  if (name === allTime.name) return 'all of the ledger'
+  if (name === allTime.name) return 'entire ledger'
   const day = (epochMs: number): string => new Date(epochMs).toISOString().slice(0, 10)
   return `${day(fromEpochMs)} to ${day(untilEpochMs - 1)}`
 }

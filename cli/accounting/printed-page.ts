@@ -1,5 +1,5 @@
-// What the HTML pages that the command line writes have in common: each is one file that prints
-// well on A4, without scripts, and loads nothing from anywhere. It is well-formed XML, too.
+// Shared layout of the HTML pages that the CLI generates. Each page is a single file that prints
+// well on A4, has no scripts or external resources, and is well-formed XML.
 
 import {
   element,
@@ -8,7 +8,7 @@ import {
   type MarkupElement,
 } from '../../protocol/accounting/markup.ts'
 
-// A style element is not unescaped by browsers, so nothing here may need escaping: no quotes, no <.
+// Browsers do not unescape a style element, so this text must not contain quotes or `<`.
 const style = [
   '@page { size: A4; margin: 18mm 15mm 20mm 15mm }',
   '* { box-sizing: border-box }',

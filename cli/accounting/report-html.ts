@@ -1,4 +1,4 @@
-// A report as an HTML page to print.
+// Renders a usage report as a printable HTML page.
 
 import type { ReportResponse } from '../../node/http/api/report.ts'
 import { element } from '../../protocol/accounting/markup.ts'
@@ -7,37 +7,37 @@ import { numberCell, printedPage, tableHead } from './printed-page.ts'
 import { reportTable } from './report-table.ts'
 
 const headings: Readonly<Record<string, (site: string) => string>> = {
-  own: (site) => `What jobs of ${site} have used and cost`,
-  others: (site) => `What jobs of other sites have used at ${site}`,
-  here: (site) => `What has run at ${site}`,
+  own: (site) => `Usage and cost of jobs from ${site}`,
+  others: (site) => `Usage of guest jobs at ${site}`,
+  here: (site) => `Usage of all jobs run at ${site}`,
 }
 
 export function reportHtml(
-  answer: ReportResponse,
+  response: ReportResponse,
   {
     period,
     only,
     older,
     nowEpochMs,
   }: {
-    /** In words. */
+    /** The period as display text. */
     readonly period: string
-    /** Which part of it was asked for, by column. */
+    /** The requested filters, by column. */
     readonly only: Readonly<Record<string, string>>
-    /** What has no row; '' when all has one. */
+    /** A note on usage that no row covers, or '' if there is none. */
     readonly older: string
     readonly nowEpochMs: number
   },
 ): string {
-  const { site, scope, since } = answer
-  const { titles, splits, rows } = reportTable(answer)
+  const { site, scope, since } = response
+  const { titles, splits, rows } = reportTable(response)
   const title = headings[scope]?.(site) ?? site
-  const asked = [period, ...Object.entries(only).map(([column, value]) => `${column} ${value}`)]
+  const filters = [period, ...Object.entries(only).map(([column, value]) => `${column} ${value}`)]
   const last = rows.length - 1
   return printedPage(
     `${title}, ${period}`,
     element('h1', {}, title),
-    element('p', {}, `${asked.join(', ')} (months in UTC)`),
+    element('p', {}, `${filters.join(', ')} (months in UTC)`),
     element(
       'table',
       {},
@@ -57,7 +57,7 @@ export function reportHtml(
     element(
       'p',
       { class: 'small' },
-      `${older}Kept since ${since ?? 'today'}. ` + `Made ${instant(nowEpochMs)}.`,
+      `${older}Recorded since ${since ?? 'today'}. Generated ${instant(nowEpochMs)}.`,
     ),
   )
 }

@@ -1,4 +1,4 @@
-// The table of `gridnode report`, for the terminal and for a page to print.
+// Builds the table of `gridnode report`, for the terminal and for the printable page.
 
 import type { ReportResponse, ReportSumsResponse } from '../../node/http/api/report.ts'
 import { hoursText } from '../../protocol/accounting/report-csv.ts'
@@ -9,9 +9,11 @@ type Cell = readonly [title: string, cell: (sums: ReportSumsResponse) => string]
 
 export interface ReportTable {
   readonly titles: readonly string[]
-  /** Those after the values by which the report is split are numbers. */
+  /**
+   * Number of leading columns by which the report is grouped. The remaining columns are numeric.
+   */
   readonly splits: number
-  /** The last one is the total. */
+  /** The last row is the total. */
   readonly rows: readonly (readonly string[])[]
 }
 
@@ -49,7 +51,7 @@ export function reportTable({ by, rows, total, scope }: ReportResponse): ReportT
     rows: [
       ...rows.map((row) => cellsOf(row.of, row)),
       cellsOf(
-        by.map((_, at) => (at === 0 ? 'in all' : ' ')),
+        by.map((_, at) => (at === 0 ? 'total' : ' ')),
         total,
       ),
     ],
