@@ -1,6 +1,6 @@
-// Parses command-line arguments by a table of options. Nothing is guessed. For an unknown option
-// the error names the nearest known one. For a missing or superfluous value it shows the right
-// form.
+// Parses command-line arguments according to an option table. Abbreviations are not accepted.
+// Errors suggest the closest known option, or show the correct form if a value is missing or
+// unexpected.
 
 import { parseArgs } from 'node:util'
 import { nearest } from '../../protocol/base/nearest.ts'
@@ -10,7 +10,7 @@ import { usageFailure } from './failure.ts'
 export interface OptionSpec {
   readonly kind: 'flag' | 'value' | 'list'
   readonly short?: string
-  /** The placeholder of the value in the help. */
+  /** Placeholder for the value in the help. */
   readonly value?: string
   readonly help: string
   /** The heading under which the help lists the option. */
@@ -34,7 +34,7 @@ export interface Arguments {
   flag(name: string): boolean
   value(name: string): string | undefined
   list(name: string): readonly string[]
-  /** All options in their order; `value` is undefined for a flag. */
+  /** All options in command-line order. `value` is undefined for a flag. */
   readonly given: readonly { readonly name: string; readonly value: string | undefined }[]
   readonly words: readonly string[]
   /** The arguments after `--`; undefined when there was no `--`. */
@@ -43,12 +43,9 @@ export interface Arguments {
 
 export interface ParseRules {
   readonly options: OptionTable
-  /**
-   * All arguments from the first one that is no option are taken as they are: `submit job.sh
-   * --its-own`.
-   */
+  /** Stops parsing at the first positional argument, as in `submit job.sh --script-option`. */
   readonly stopAtWord: boolean
-  /** The command's name in errors: `gridnode submit`. */
+  /** The command name used in error messages. */
   readonly command: string
 }
 
@@ -74,7 +71,9 @@ export function spellingsOf(options: OptionTable): ReadonlyMap<string, Spelling>
   )
 }
 
-/** The value of an option that takes a whole number. Throws a usage failure for any other value. */
+/**
+ * Returns the value of an integer option. Throws a usage failure if it is invalid or out of range.
+ */
 export function numberOption(
   args: Arguments,
   name: string,
@@ -88,7 +87,7 @@ export function numberOption(
   throw usageFailure(`--${name}: expected a number ${range}, got '${text}'`)
 }
 
-/** Throws a usage failure. */
+/** Parses a command line. Throws a usage failure if it is invalid. */
 export function parseArguments(args: readonly string[], rules: ParseRules): Arguments {
   const found = new Map<string, string[]>()
   const given: Arguments['given'][number][] = []
@@ -110,7 +109,7 @@ export function parseArguments(args: readonly string[], rules: ParseRules): Argu
     if (!spelling) throw unknownOption(token.rawName, rules)
     const { key, spec, convert } = spelling
     if (spec.kind === 'flag' && token.value !== undefined) {
-      throw usageFailure(`${token.rawName} takes no value, got '${token.value}'`)
+      throw usageFailure(`${token.rawName} does not take a value, got '${token.value}'`)
     }
     if (spec.kind !== 'flag') checkValue(token, spec)
     const converted = convert?.(token.value ?? '')
@@ -121,7 +120,8 @@ export function parseArguments(args: readonly string[], rules: ParseRules): Argu
     const values = found.get(key) ?? []
     if (spec.kind === 'value' && values.length > 0 && values[0] !== value) {
       throw usageFailure(
-        `--${spec.shownAs ?? key} is given twice: '${values[0]}' and '${value}'; keep one of them`,
+        `--${spec.shownAs ?? key} was specified twice with different values: '${values[0]}' ` +
+          `and '${value}'`,
       )
     }
     found.set(key, [...values, value ?? ''])
@@ -165,17 +165,17 @@ function tokensOf(args: readonly string[], spellings: ReadonlyMap<string, Spelli
 function checkValue(token: OptionToken, spec: OptionSpec): void {
   const joint = token.rawName.startsWith('--') ? '=' : ' '
   const form = `${token.rawName}${joint}${spec.value ?? 'VALUE'}`
-  if (token.value === undefined) throw usageFailure(`${token.rawName} needs a value: ${form}`)
+  if (token.value === undefined) throw usageFailure(`${token.rawName} requires a value: ${form}`)
   if (!token.inlineValue && /^-./.test(token.value)) {
     throw usageFailure(
-      `${token.rawName} needs a value, got the option-like '${token.value}'; ` +
-        `if that is the value, write ${token.rawName}=${token.value}`,
+      `${token.rawName} requires a value, but '${token.value}' looks like an option; to use it ` +
+        `as the value, write ${token.rawName}=${token.value}`,
     )
   }
 }
 
 /** Maps options of other schedulers to the option that is suggested instead. */
-const namesHere = new Map([
+const equivalentOptions = new Map([
   ['job-name', 'name'],
   ['cpus-per-task', 'cores'],
   ['ntasks', 'cores'],
@@ -192,14 +192,12 @@ const namesHere = new Map([
 
 function unknownOption(rawName: string, rules: ParseRules): Error {
   if (/^-[0-9.]+$/.test(rawName)) {
-    return usageFailure(`expected no number below 0, got ${rawName}`)
+    return usageFailure(`negative numbers are not allowed, got ${rawName}`)
   }
   const word = rawName.replace(/^-+/, '')
   const names = [...spellingsOf(rules.options).keys()]
-  const meant = namesHere.get(word) ?? word
-  const near = names.includes(meant) ? meant : nearest(meant, names)
+  const candidate = equivalentOptions.get(word) ?? word
+  const near = names.includes(candidate) ? candidate : nearest(candidate, names)
   const hint = near === undefined ? '' : ` Did you mean --${near}?`
-  return usageFailure(
-    `unknown option ${rawName}.${hint} 'gridnode help ${rules.command}' lists the options.`,
-  )
+  return usageFailure(`unknown option ${rawName}.${hint} See 'gridnode help ${rules.command}'.`)
 }

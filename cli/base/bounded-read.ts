@@ -1,4 +1,4 @@
-// Reads a file or a pipe that must be small, without loading one that is too large.
+// Reads a file or a pipe up to a size limit, without loading oversized input into memory.
 
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs'
 import { formatBytes } from '../../protocol/base/units.ts'
@@ -10,7 +10,7 @@ export type BoundedRead =
 
 /**
  * @param source a path or a file descriptor
- * @throws errors of the file system
+ * @throws file system errors
  */
 export function readAtMost(source: string | number, bytesMax: number): BoundedRead {
   const fd = typeof source === 'number' ? source : openSync(source, 'r')

@@ -1,5 +1,5 @@
-// A bridge from a free port of this machine's loopback to a unix socket, for a browser of the same
-// account: others who reach the port get nothing.
+// Forwards a free loopback port to a Unix socket, for a browser that runs under the same account.
+// Connections from other accounts are closed.
 
 import { readFileSync } from 'node:fs'
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net'
@@ -11,9 +11,9 @@ export interface Bridge {
 
 const loopback = '127.0.0.1'
 const connectionsMax = 64
-const looksMax = 5
+const attemptsMax = 5
 
-/** @param isOwn whether the other end of a connection is the user's; by /proc when left out */
+/** @param isOwn checks that the peer of a connection is the current user; the default uses /proc */
 export async function openBridge(
   socketPath: string,
   isOwn: (port: number, ours: number) => boolean = isOwnAccount,
@@ -28,7 +28,7 @@ export async function openBridge(
       one.on('close', () => open.delete(one))
     }
     from.on('close', () => to.destroy())
-    // The end of a download may still wait for a browser that reads slowly.
+    // The end of a download may still be buffered for a slow browser.
     to.on('close', () => from.destroySoon())
     to.on('error', () => {})
     from.pipe(to).pipe(from)
@@ -48,17 +48,20 @@ export async function openBridge(
   }
 }
 
-/** Linux tells for each connection of the loopback whose each end is. */
+/** Checks the peer's uid, which Linux reports for both ends of a loopback connection. */
 function isOwnAccount(port: number, ours: number): boolean {
-  // The table comes in pieces, and a line is missed when connections end between two of them.
-  for (let left = looksMax; left > 0; left--) {
+  // The table is read in chunks, so a line can be missed if connections close between two reads.
+  for (let left = attemptsMax; left > 0; left--) {
     const account = accountBehind(readFileSync('/proc/net/tcp', 'utf8'), port, ours)
     if (account !== undefined) return account === process.getuid?.()
   }
   return false
 }
 
-/** The account that has the end at `port` of a connection with `ours`; undefined: there is none. */
+/**
+ * Returns the uid that owns the `port` end of a connection to `ours`, or undefined if there is
+ * none.
+ */
 export function accountBehind(table: string, port: number, ours: number): number | undefined {
   const end = (number: number): string =>
     `0100007F:${number.toString(16).toUpperCase().padStart(4, '0')}`

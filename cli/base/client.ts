@@ -1,9 +1,9 @@
-// Sends requests to the node of a data directory over its unix socket. Each request has a
-// connection of its own, because a command ends soon. Only chunks and results, of which there may
-// be thousands, share connections.
+// Sends requests to the daemon of a data directory over its Unix socket. Commands are short-lived,
+// so each request uses its own connection. Only chunks and results, which may number in the
+// thousands, reuse connections.
 //
-// Every request has a time limit for silence. Streams that may be quiet for long end with the node,
-// because then the socket closes.
+// Every request has an idle timeout. Streams may be idle indefinitely once they have started; they
+// end when the daemon closes the socket.
 
 import { existsSync } from 'node:fs'
 import type { Agent, IncomingMessage } from 'node:http'
@@ -17,32 +17,32 @@ import { identification, type SignRequest } from './identify.ts'
 export type Query = Readonly<Record<string, string | number | undefined>>
 
 export interface Client {
-  get<Answer>(path: string, query?: Query): Promise<Answer>
-  /** An object is sent as JSON, a string as plain text. */
-  post<Answer>(path: string, body: object | string): Promise<Answer>
-  /** For an answer that is not JSON. */
+  get<Result>(path: string, query?: Query): Promise<Result>
+  /** Sends an object as JSON and a string as plain text. */
+  post<Result>(path: string, body: object | string): Promise<Result>
+  /** Returns the response body without parsing it. */
   postForBytes(path: string, body: object, signal: AbortSignal): Promise<Uint8Array>
   put(path: string, bytes: Uint8Array): Promise<void>
-  /** The values of a stream with one JSON value a line. It ends when the node ends it. */
+  /** Yields the values of a JSON Lines stream until the daemon closes it. */
   lines<Line>(path: string, query?: Query, signal?: AbortSignal): AsyncIterable<Line>
   bytes(path: string, query?: Query, signal?: AbortSignal): AsyncIterable<Uint8Array>
 }
 
-/** A read is answered at once. A change may take the node longer. */
-const silenceMsMax = { GET: 120_000, POST: 600_000, PUT: 600_000 } as const
-const answerBytesMax = 256 * 1024 * 1024
+/** Reads return immediately; updates may take longer. */
+const idleMsMax = { GET: 120_000, POST: 600_000, PUT: 600_000 } as const
+const responseBytesMax = 256 * 1024 * 1024
 const lineBytesMax = 16 * 1024 * 1024
 
 /**
- * Loaded for the first request, and not by `import`: that looks at all that the module exports, and
- * loads a whole client for the web with it. It took half the time of a short command.
+ * Loads node:http on the first request. `import` would evaluate all of its exports, including a
+ * complete web client, which accounted for half the run time of a short command.
  */
 const loadHttp = () => process.getBuiltinModule('node:http')
 
 /**
- * @param prove proves the user's login to a site that asks for it
- * @param user stands beside what is done for the whole site
- * @param sign identifies the user at a shared socket
+ * @param prove proves the user's login if the site requires it
+ * @param user the name recorded in the admin log
+ * @param sign identifies the user on a shared socket
  */
 export function openClient(
   directory: string,
@@ -50,7 +50,7 @@ export function openClient(
   user?: string,
   sign?: SignRequest,
 ): Client {
-  let kept: Agent | undefined
+  let keepAliveAgent: Agent | undefined
   let proven: Promise<void> | undefined
   const sendAsUser = async (call: Call): Promise<IncomingMessage> => {
     const how = identification(directory, call)
@@ -70,9 +70,9 @@ export function openClient(
     } catch (refusal) {
       const code = refusal instanceof CommandFailure ? refusal.code : ''
       if (code !== 'not_admin' && code !== 'unproven') throw refusal
-      // Everybody who may open the administrator's socket is the administrator, under any name.
-      const asked = sendRequest(directory, 'admin.sock', { ...call, user })
-      return asked.catch(async (error: unknown) => {
+      // Any account that can open admin.sock is an administrator, regardless of its name.
+      const adminRequest = sendRequest(directory, 'admin.sock', { ...call, user })
+      return adminRequest.catch(async (error: unknown) => {
         if (!isUnreachable(error)) throw error
         if (code !== 'unproven' || !prove) throw refusal
         await (proven ??= prove(client))
@@ -80,22 +80,22 @@ export function openClient(
       })
     }
   }
-  /** Uses a kept connection, which may be closed at the very moment of its use. */
-  const again = async (call: Call): Promise<IncomingMessage> => {
+  /** Sends on a keep-alive connection, and retries once in case the daemon has just closed it. */
+  const sendPooled = async (call: Call): Promise<IncomingMessage> => {
     const http = loadHttp()
-    kept ??= new http.Agent({ keepAlive: true, maxFreeSockets: 16 })
-    return send({ ...call, agent: kept }).catch((error: unknown) => {
+    keepAliveAgent ??= new http.Agent({ keepAlive: true, maxFreeSockets: 16 })
+    return send({ ...call, agent: keepAliveAgent }).catch((error: unknown) => {
       if (!isUnreachable(error) || call.signal?.aborted) throw error
       return send(call)
     })
   }
   const client: Client = {
     async get(path, query) {
-      return answerOf(await send({ method: 'GET', path: withQuery(path, query) }))
+      return jsonBodyOf(await send({ method: 'GET', path: withQuery(path, query) }))
     },
     async post(path, body) {
       const plain = typeof body === 'string'
-      return answerOf(
+      return jsonBodyOf(
         await send({
           method: 'POST',
           path,
@@ -107,7 +107,7 @@ export function openClient(
     async postForBytes(path, body, signal) {
       const type = 'application/json'
       return bodyOf(
-        await again({
+        await sendPooled({
           method: 'POST',
           path,
           body: Buffer.from(JSON.stringify(body)),
@@ -118,7 +118,7 @@ export function openClient(
     },
     async put(path, bytes) {
       const type = 'application/octet-stream'
-      await bodyOf(await again({ method: 'PUT', path, body: bytes, type }))
+      await bodyOf(await sendPooled({ method: 'PUT', path, body: bytes, type }))
     },
     async *lines<Line>(path: string, query?: Query, signal?: AbortSignal) {
       const call = streamCall(path, query, signal)
@@ -126,7 +126,7 @@ export function openClient(
     },
     async *bytes(path, query, signal) {
       const call = streamCall(path, query, signal)
-      yield* chunksOf(await again(call))
+      yield* chunksOf(await sendPooled(call))
     },
   }
   return client
@@ -141,7 +141,7 @@ interface Call {
   readonly caller?: string | undefined
   readonly agent?: Agent
   readonly signal?: AbortSignal | undefined
-  /** After it has begun, the answer may pause for any time. */
+  /** Disables the idle timeout once the response has started. */
   readonly quiet?: boolean
 }
 
@@ -156,16 +156,16 @@ function withQuery(path: string, query: Query = {}): string {
   return pairs.length === 0 ? path : `${path}?${pairs.join('&')}`
 }
 
-/** Resolves with a 2xx answer whose body has not been read. Throws for any other. */
+/** Resolves to a 2xx response with an unread body. Throws for any other status. */
 async function sendRequest(
   directory: string,
   socket: string,
   call: Call,
 ): Promise<IncomingMessage> {
-  const silenceMs = silenceMsMax[call.method]
+  const idleMs = idleMsMax[call.method]
   const { request } = loadHttp()
   try {
-    const answer = await new Promise<IncomingMessage>((resolve, reject) => {
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
       const outgoing = request({
         socketPath: join(directory, socket),
         method: call.method,
@@ -181,13 +181,13 @@ async function sendRequest(
         },
       })
       outgoing.on('error', reject)
-      outgoing.setTimeout(silenceMs, () => {
+      outgoing.setTimeout(idleMs, () => {
         outgoing.destroy(
           failure(
             'timeout',
-            `the node of ${directory} did not answer ${call.method} ${call.path} within ` +
-              `${silenceMs / 1000} s. Is the machine overloaded? Try again; 'gridnode version' ` +
-              'shows whether it answers at all.',
+            `the daemon of ${directory} did not respond to ${call.method} ${call.path} within ` +
+              `${idleMs / 1000} s. The machine may be overloaded. Try again, or run 'gridnode ` +
+              "version' to check whether the daemon responds.",
           ),
         )
       })
@@ -197,22 +197,22 @@ async function sendRequest(
       })
       outgoing.end(call.body)
     })
-    if (isSuccess(answer)) return answer
-    throw await refusalOf(answer)
+    if (isSuccess(response)) return response
+    throw await refusalOf(response)
   } catch (cause) {
     if (call.signal?.aborted) throw call.signal.reason
-    throw explained(cause, directory, socket)
+    throw translateError(cause, directory, socket)
   }
 }
 
-function isSuccess(answer: IncomingMessage): boolean {
-  const status = answer.statusCode ?? 0
+function isSuccess(response: IncomingMessage): boolean {
+  const status = response.statusCode ?? 0
   return status >= 200 && status < 300
 }
 
-async function refusalOf(answer: IncomingMessage): Promise<CommandFailure> {
-  const status = answer.statusCode ?? 0
-  const text = (await bodyOf(answer)).toString()
+async function refusalOf(response: IncomingMessage): Promise<CommandFailure> {
+  const status = response.statusCode ?? 0
+  const text = (await bodyOf(response)).toString()
   try {
     const { error } = JSON.parse(text) as ApiError
     if (error.code === 'stopping') return unreachable(error.message)
@@ -220,26 +220,26 @@ async function refusalOf(answer: IncomingMessage): Promise<CommandFailure> {
   } catch {
     return failure(
       'malformed',
-      `the node answered ${status} with what is no error of its API: ` +
-        `${text.slice(0, 200)}. Is it another version of gridnode? 'gridnode version' compares.`,
+      `unexpected response from the daemon (status ${status}): ${text.slice(0, 200)}. Run ` +
+        "'gridnode version' to check for a version mismatch.",
     )
   }
 }
 
-function explained(cause: unknown, directory: string, socket: string): unknown {
+function translateError(cause: unknown, directory: string, socket: string): unknown {
   if (cause instanceof CommandFailure) return cause
   const { code } = cause as NodeJS.ErrnoException
   if (code === 'ENOENT' || code === 'ECONNREFUSED' || code === 'ENOTDIR') {
     if (!existsSync(join(directory, 'gridnode.toml'))) {
       return unreachable(
-        `there is no site at ${directory}. Make one with 'gridnode init', or name the right ` +
+        `no site found in ${directory}. Create one with 'gridnode init', or specify the data ` +
           'directory with --dir DIR or GRIDNODE_DIR.',
       )
     }
     return unreachable(
-      `the node of ${directory} is not running. Start it with ` +
-        `'gridnode start --dir ${shellWord(directory)}' (it stays in the foreground), ` +
-        'or name another site with --dir DIR or GRIDNODE_DIR.',
+      `the daemon of ${directory} is not running. Start it with 'gridnode start --dir ` +
+        `${shellWord(directory)}' (runs in the foreground), or select another site with --dir ` +
+        'DIR or GRIDNODE_DIR.',
     )
   }
   if (code === 'EACCES' || code === 'EPERM') {
@@ -247,7 +247,7 @@ function explained(cause: unknown, directory: string, socket: string): unknown {
       `cannot connect to the daemon of ${directory}: ${whyNoSocket(join(directory, socket))}`,
     )
   }
-  return code === 'ECONNRESET' || code === 'EPIPE' ? cutOff() : cause
+  return code === 'ECONNRESET' || code === 'EPIPE' ? connectionLost() : cause
 }
 
 function unreachable(message: string): CommandFailure {
@@ -258,20 +258,20 @@ function isUnreachable(error: unknown): boolean {
   return error instanceof CommandFailure && error.exitCode === exitCodes.unreachable
 }
 
-function cutOff(): CommandFailure {
+function connectionLost(): CommandFailure {
   return unreachable(
-    'the node ended the connection before its answer was whole; it may be stopping. What was ' +
-      "submitted is kept: start the node again and look with 'gridnode status'.",
+    'the daemon closed the connection before the response was complete; it may be shutting ' +
+      "down. Submitted jobs are preserved: restart the daemon and check 'gridnode status'.",
   )
 }
 
-async function answerOf<Answer>(incoming: IncomingMessage): Promise<Answer> {
+async function jsonBodyOf<Result>(incoming: IncomingMessage): Promise<Result> {
   const body = await bodyOf(incoming)
-  if (body.length === 0) return undefined as Answer
+  if (body.length === 0) return undefined as Result
   try {
-    return JSON.parse(body.toString()) as Answer
+    return JSON.parse(body.toString()) as Result
   } catch (cause) {
-    throw new Error('the node answered with what is no JSON', { cause })
+    throw new Error("the daemon's response is not valid JSON", { cause })
   }
 }
 
@@ -280,7 +280,8 @@ async function bodyOf(incoming: IncomingMessage): Promise<Buffer> {
   let size = 0
   for await (const part of chunksOf(incoming)) {
     size += part.length
-    if (size > answerBytesMax) throw new Error(`the node's answer passes ${answerBytesMax} bytes`)
+    if (size > responseBytesMax)
+      throw new Error(`the daemon's response exceeds ${responseBytesMax} bytes`)
     parts.push(part)
   }
   return Buffer.concat(parts)
@@ -290,7 +291,7 @@ async function* chunksOf(incoming: IncomingMessage): AsyncIterable<Uint8Array> {
   try {
     for await (const part of incoming) yield part as Buffer
   } catch (cause) {
-    throw (cause as NodeJS.ErrnoException).code === 'ECONNRESET' ? cutOff() : cause
+    throw (cause as NodeJS.ErrnoException).code === 'ECONNRESET' ? connectionLost() : cause
   } finally {
     incoming.destroy()
   }
@@ -305,6 +306,6 @@ async function* linesOf<Line>(incoming: IncomingMessage): AsyncIterable<Line> {
       rest = rest.subarray(end + 1)
       if (line !== '') yield JSON.parse(line) as Line
     }
-    if (rest.length > lineBytesMax) throw new Error('a line of the node has no end')
+    if (rest.length > lineBytesMax) throw new Error("a line in the daemon's response is too long")
   }
 }

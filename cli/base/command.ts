@@ -12,18 +12,21 @@ export interface Context {
   readonly json: boolean
   /** The site's data directory: --dir, else $GRIDNODE_DIR, else ~/.gridnode. */
   readonly directory: string
-  /** Colours for stdout; all empty when it shows none. */
+  /** Colors for stdout. They have no effect if color is disabled. */
   readonly style: Style
-  /** A command to type next, such as `gridnode fetch 3f2a`, with the options for the same site. */
-  suggest(verb: string, ...words: readonly string[]): string
-  /** Opened on first use. The node need not run. */
+  /**
+   * Formats a suggested command, such as `gridnode fetch 3f2a`, with the options that select this
+   * site.
+   */
+  suggest(command: string, ...words: readonly string[]): string
+  /** Creates the client on first use. The daemon need not be running. */
   client(): Client
   /** All commands, by name, in the order in which the help lists them. */
   readonly commands: CommandTable
 }
 
 export interface Command {
-  /** The text after `gridnode NAME`, a line each. */
+  /** Usage lines, without the leading `gridnode NAME`. */
   readonly usage: readonly string[]
   readonly about: string
   readonly options: OptionTable
@@ -31,9 +34,9 @@ export interface Command {
   /** Maps the standard name of a subcommand to its released name, which `run` receives. */
   readonly renamedSubcommands?: Readonly<Record<string, string>>
   readonly examples: readonly (readonly [command: string, what: string])[]
-  /** More text for the end of the help. An empty line separates paragraphs. */
+  /** Additional text at the end of the help. A blank line separates paragraphs. */
   readonly notes?: string
-  /** Replaces the usual report of a failure, including wrong arguments. Returns the exit code. */
+  /** Replaces the default error report, including for usage errors. Returns the exit code. */
   report?(error: unknown, terminal: Terminal, json: boolean): Promise<number>
   /** Returns the exit code; throws a CommandFailure. */
   run(context: Context): Promise<number>
@@ -223,7 +226,7 @@ function exampleLines(examples: Command['examples']): string {
   return examples.map(([command, what]) => `  ${command}\n      ${what}`).join('\n')
 }
 
-/** Wraps text into lines of at most `width`. A longer word has a line of its own. */
+/** Wraps text into lines of at most `width` characters. A longer word gets its own line. */
 export function wrap(text: string, width: number): string[] {
   const lines: string[] = []
   let line = ''

@@ -1,10 +1,11 @@
-// Explains a "permission denied" in a site's data directory: which file denies it, and the fix.
+// Diagnoses "permission denied" errors in a site's data directory: finds the file responsible and
+// suggests a fix.
 
 import { accessSync, constants, readFileSync, statSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { shellWord } from '../../protocol/base/shell-word.ts'
 
-/** For a socket that the user cannot connect to. */
+/** Explains why the user cannot connect to a socket. */
 export function whyNoSocket(socket: string): string {
   const blocked = blockedDirectory(socket)
   if (blocked !== undefined) {
@@ -13,9 +14,10 @@ export function whyNoSocket(socket: string): string {
     const change = isMember(gid) ? 'g+x' : 'o+x'
     const fix =
       blocked === dirname(resolve(socket))
-        ? 'Its administrator lets users in with api.socket_mode = "0660" and a restart'
-        : `Its owner fixes that with: chmod ${change} ${shellWord(blocked)}`
-    return `you may not enter ${blocked} (mode ${octal(mode)}). ${fix}.`
+        ? 'To admit users, the administrator must set api.socket_mode = "0660" and restart the ' +
+          'daemon'
+        : `Its owner can fix this with: chmod ${change} ${shellWord(blocked)}`
+    return `permission denied for directory ${blocked} (mode ${octal(mode)}). ${fix}.`
   }
   const stats = statSync(socket, { throwIfNoEntry: false })
   if (stats && (stats.mode & 0o020) !== 0 && !isMember(stats.gid)) {
@@ -23,8 +25,8 @@ export function whyNoSocket(socket: string): string {
   }
   if (stats && (stats.mode & 0o022) === 0) {
     return (
-      `only the daemon's account may open ${socket}. Its administrator lets users in with ` +
-      'api.socket_mode = "0660" and a restart.'
+      `only the daemon's account can open ${socket}. To admit users, the administrator must ` +
+      'set api.socket_mode = "0660" and restart the daemon.'
     )
   }
   return (
@@ -33,15 +35,16 @@ export function whyNoSocket(socket: string): string {
   )
 }
 
-/** For a file or directory that all users need to read. */
+/** Explains why the user cannot read a file or directory that should be world-readable. */
 export function whyUnreadable(path: string): string {
   const blocked = blockedDirectory(path) ?? path
-  return `you may not read ${path}. The site's administrator fixes that with: chmod go+rX ${shellWord(
-    blocked,
-  )}`
+  return (
+    `cannot read ${path}: permission denied. The administrator can fix this with: chmod go+rX ` +
+    `${shellWord(blocked)}`
+  )
 }
 
-/** The outermost directory above `path` that the user cannot traverse. */
+/** Returns the outermost ancestor of `path` that the user cannot traverse. */
 export function blockedDirectory(path: string): string | undefined {
   const parent = dirname(resolve(path))
   if (parent === resolve(path)) return undefined
@@ -57,7 +60,7 @@ export function blockedDirectory(path: string): string | undefined {
 
 function notInGroup(path: string, gid: number): string {
   return (
-    `${path} is open to the group ${groupName(gid)}, and you are not in it. Ask the ` +
+    `${path} is restricted to group ${groupName(gid)}, and you are not a member. Ask the ` +
     'administrator to add you, then log in again.'
   )
 }
@@ -66,7 +69,7 @@ function isMember(gid: number): boolean {
   return process.getgroups?.().includes(gid) ?? false
 }
 
-/** The number, for a group that is not in /etc/group. */
+/** Falls back to the numeric id if the group is not in /etc/group. */
 function groupName(gid: number): string {
   try {
     const rows = readFileSync('/etc/group', 'utf8')

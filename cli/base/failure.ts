@@ -1,13 +1,13 @@
-// Failures that end a command: a message for people, and an exit code for scripts. `gridnode help
-// exit-codes` lists the codes.
+// Errors that terminate a command, with a message for users and an exit code for scripts. `gridnode
+// help exit-codes` lists the codes.
 
 export const exitCodes = {
   done: 0,
-  /** The node refused, or the job failed without an exit code of its own. */
+  /** The daemon rejected the request, or the job failed without an exit code. */
   failed: 1,
-  /** The command line is wrong. Nothing was done. */
+  /** The command line is invalid. Nothing was changed. */
   usage: 2,
-  /** The node does not answer. */
+  /** The daemon is unreachable. */
   unreachable: 3,
   interrupted: 130,
 } as const
@@ -25,12 +25,12 @@ export class CommandFailure extends Error {
   }
 }
 
-/** The command line is wrong. Nothing was done. */
+/** Creates the error for an invalid command line. */
 export function usageFailure(message: string): CommandFailure {
   return new CommandFailure(exitCodes.usage, 'usage', message)
 }
 
-/** The command line is right, but the command could not be carried out. */
+/** Creates the error for a valid command that could not be completed. */
 export function failure(code: string, message: string): CommandFailure {
   return new CommandFailure(exitCodes.failed, code, message)
 }

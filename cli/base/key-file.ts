@@ -1,4 +1,4 @@
-// Reads the file of a public key that the user names, without reading more than a key can have.
+// Reads a public key file specified by the user, up to the maximum size of a key.
 
 import { closeSync, openSync, readSync } from 'node:fs'
 import { resolve } from 'node:path'
@@ -22,16 +22,16 @@ export function readKeyFile({ cwd }: Terminal, name: string): string {
   } catch (error) {
     throw usageFailure(
       (error as NodeJS.ErrnoException).code === 'ENOENT'
-        ? `there is no file ${name}; expected the .pub file of an SSH key`
+        ? `file ${name} not found; expected the .pub file of an SSH key`
         : `cannot read ${name}: ${messageOf(error)}`,
     )
   }
   if (size > sshKeyBytesMax) {
-    throw usageFailure(`${name} is not a key: it has more than ${sshKeyBytesMax} bytes`)
+    throw usageFailure(`${name} is not a key: it exceeds ${sshKeyBytesMax} bytes`)
   }
   const text = bytes.toString('utf8', 0, size).trim()
   if (/PRIVATE KEY|^PuTTY-User-Key-File/.test(text)) {
-    throw usageFailure(`${name} is the private half, which stays with you; name ${name}.pub`)
+    throw usageFailure(`${name} is a private key; specify the public key ${name}.pub instead`)
   }
   return text
 }

@@ -1,5 +1,5 @@
-// Proves to a site whose socket several people use that the user key of this process belongs to its
-// login: a file that only this account could have written says so.
+// Proves to a site with a shared socket that the user key belongs to this process's login, by
+// writing a signed note to a file that this account owns.
 
 import { chmodSync, rmSync, writeFileSync } from 'node:fs'
 import { hostname } from 'node:os'
@@ -29,11 +29,11 @@ export async function proveLogin(client: Client, terminal: Terminal): Promise<vo
   )
   try {
     writeFileSync(path, note, { flag: 'wx', mode: 0o644 })
-    // Whatever the umask took away.
+    // Overrides the umask.
     chmodSync(path, 0o644)
     await client.post('/v1/people', { nonce })
   } finally {
     rmSync(path, { force: true })
   }
-  await terminal.err.write(`your key is known at ${site} as ${user}'s from now on\n`)
+  await terminal.err.write(`your key is now registered at ${site} for user ${user}\n`)
 }

@@ -1,5 +1,5 @@
-// Opens an address in the user's browser. It has a secret, so it goes through a file that only the
-// user may read: the arguments of a program are for all to see.
+// Opens a URL in the user's browser. The URL contains a secret and program arguments are visible to
+// all users, so it is passed in a file that only the user can read.
 
 import { spawn } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -7,17 +7,17 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Terminal } from './terminal.ts'
 
-/** Gives the function that takes the file away; undefined where there is no screen. */
+/** Returns a function that removes the file, or undefined if there is no display. */
 export function openBrowser({ env }: Terminal, address: string): (() => void) | undefined {
   if (!env['DISPLAY'] && !env['WAYLAND_DISPLAY']) return undefined
-  const folder = mkdtempSync(join(env['XDG_RUNTIME_DIR'] || tmpdir(), 'gridnode-'))
-  const path = join(folder, 'open.html')
+  const directory = mkdtempSync(join(env['XDG_RUNTIME_DIR'] || tmpdir(), 'gridnode-'))
+  const path = join(directory, 'open.html')
   const link = address.replaceAll('&', '&amp;')
   const page = `<!doctype html><meta http-equiv="refresh" content="0; url=${link}">\n`
   writeFileSync(path, page, { mode: 0o600, flag: 'wx' })
   const child = spawn('xdg-open', [path], { detached: true, stdio: 'ignore', env: { ...env } })
-  // Without that program the user opens the printed address.
+  // If xdg-open is missing, the user opens the printed URL manually.
   child.on('error', () => {})
   child.unref()
-  return () => rmSync(folder, { recursive: true, force: true })
+  return () => rmSync(directory, { recursive: true, force: true })
 }

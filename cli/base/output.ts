@@ -1,5 +1,5 @@
-// Formats results: tables that fit the terminal, colours where they are wanted, and the formats
-// that all commands share (credits, ages, durations). Returns text and writes nothing.
+// Output formatting shared by all commands: tables that fit the terminal, colors, credits, times
+// and durations. These functions return text and do not print.
 
 import { printable } from '../../protocol/base/printable.ts'
 import { formatCredits, formatDuration } from '../../protocol/base/units.ts'
@@ -31,15 +31,15 @@ export function styleFor(colors: boolean): Style {
 export interface Column {
   readonly title: string
   readonly align?: 'right'
-  /**
-   * The smallest width. The text is cut with an ellipsis when the table is wider than the terminal.
-   */
+  /** Minimum width. Text is truncated with an ellipsis if the table is wider than the terminal. */
   readonly shrinkTo?: number
-  /** Applied after the widths are known. */
+  /** Applied after the column widths have been computed. */
   readonly paint?: (text: string, row: number) => string
 }
 
-/** A table with a heading; every line ends in a newline. Cells must be one line each. */
+/**
+ * Formats a table with a header row. Every line ends in a newline. Cells must not contain newlines.
+ */
 export function table(
   columns: readonly Column[],
   rows: readonly (readonly string[])[],
@@ -70,8 +70,8 @@ function shrink(columns: readonly Column[], widths: number[], width: number): vo
   while (total() > width) {
     let widest = -1
     columns.forEach((column, i) => {
-      const room = widths[i]! - (column.shrinkTo ?? widths[i]!)
-      if (room > 0 && (widest < 0 || widths[i]! > widths[widest]!)) widest = i
+      const slack = widths[i]! - (column.shrinkTo ?? widths[i]!)
+      if (slack > 0 && (widest < 0 || widths[i]! > widths[widest]!)) widest = i
     })
     if (widest < 0) return
     widths[widest]! -= 1
@@ -87,22 +87,25 @@ function displayWidth(text: string): number {
   return [...text].length
 }
 
-/** Credits of a decimal string of microcredits, which may be negative. */
+/** Formats a decimal string of microcredits, which may be negative, as credits. */
 export function credits(amount: string): string {
   return formatCredits(BigInt(amount)).replace(' cr', '')
 }
 
-/** `2m`, `3h10m`; never negative. */
+/** Formats the elapsed time, such as `2m` or `3h10m`. It is never negative. */
 export function age(sinceEpochMs: number, nowEpochMs: number): string {
   return formatDuration(Math.max(0, Math.floor((nowEpochMs - sinceEpochMs) / 1000)))
 }
 
-/** `2026-11-20 11:51:43Z` */
+/** Formats a UTC timestamp, such as `2026-11-20 11:51:43Z`. */
 export function instant(epochMs: number): string {
   return `${new Date(epochMs).toISOString().slice(0, 19).replace('T', ' ')}Z`
 }
 
-/** `18:00` of today, `fri 18:00` of the next days, else with the date: by the user's clock. */
+/**
+ * Formats a local time: `18:00` for today, `fri 18:00` for the next few days, otherwise with the
+ * date.
+ */
 export function clockText(epochMs: number, nowEpochMs: number): string {
   const [at, now] = [new Date(epochMs), new Date(nowEpochMs)]
   const two = (value: number): string => String(value).padStart(2, '0')
@@ -115,14 +118,14 @@ export function clockText(epochMs: number, nowEpochMs: number): string {
 
 const weekdays = ['sun', 'mon', 'tue', 'wed', 'thu', 'fri', 'sat']
 
-/** A sentence of the node names moments in UTC; people read them by their own clock. */
+/** Converts the UTC timestamps in a message from the daemon to local time. */
 export function inLocalTime(text: string, nowEpochMs: number): string {
   return text.replace(/\b\d{4}-\d{2}-\d{2} \d{2}:\d{2}:\d{2}Z/g, (time) =>
     clockText(Date.parse(time.replace(' ', 'T')), nowEpochMs),
   )
 }
 
-/** `2026-11-20` */
+/** Formats a UTC date, such as `2026-11-20`. */
 export function day(epochMs: number): string {
   return instant(epochMs).slice(0, 10)
 }
@@ -131,7 +134,7 @@ export function plural(count: number, one: string, many = `${one}s`): string {
   return `${count} ${count === 1 ? one : many}`
 }
 
-/** One document, as --json prints it. */
+/** Formats one document for --json. */
 export function jsonText(value: unknown): string {
   return `${JSON.stringify(value, null, 2)}\n`
 }

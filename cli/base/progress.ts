@@ -1,5 +1,5 @@
-// Draws one live line at the bottom of a terminal, with a progress bar. Draws nothing if stderr is
-// not a terminal. Then the caller prints plain lines.
+// Draws a status line with a progress bar at the bottom of the terminal. If stderr is not a
+// terminal, nothing is drawn and the caller prints plain lines instead.
 
 import { formatBytes } from '../../protocol/base/units.ts'
 import { cut, printable } from './output.ts'
@@ -8,7 +8,7 @@ import type { Sink } from './terminal.ts'
 export interface LiveLine {
   /** Replaces the line. It is drawn at most every 50 ms, unless `now` is set. */
   show(text: string, now?: boolean): void
-  /** Prints a permanent line above the live one. */
+  /** Prints a permanent line above the status line. */
   print(text: string): void
   clear(): void
 }
@@ -39,14 +39,15 @@ export function liveLine(sink: Sink, nowEpochMs: () => number): LiveLine {
   }
 }
 
-/** `[####----]`, `width` characters in all. */
+/** Returns a bar such as `[####----]`, `width` characters wide. */
 export function bar(done: number, total: number, width: number): string {
-  const room = Math.max(1, width - 2)
-  const full = total <= 0 ? room : Math.min(room, Math.floor((done / total) * room))
-  return `[${'#'.repeat(full)}${'-'.repeat(room - full)}]`
+  const innerWidth = Math.max(1, width - 2)
+  const full =
+    total <= 0 ? innerWidth : Math.min(innerWidth, Math.floor((done / total) * innerWidth))
+  return `[${'#'.repeat(full)}${'-'.repeat(innerWidth - full)}]`
 }
 
-/** `sending   [###---]  45%  12 MiB of 27 MiB` */
+/** Returns a progress line such as `uploading  [###---]  45%  12 MiB of 27 MiB`. */
 export function transferText(what: string, doneBytes: number, totalBytes: number): string {
   const percent = totalBytes <= 0 ? 100 : Math.floor((doneBytes * 100) / totalBytes)
   const sizes = `${formatBytes(doneBytes)} of ${formatBytes(totalBytes)}`

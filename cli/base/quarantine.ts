@@ -1,12 +1,12 @@
-// Warns that the node issues no more ledger statements.
+// Warns that the daemon is quarantined and no longer issues ledger statements.
 
 import type { NodeInfo } from '../../node/http/api/jobs.ts'
 import { wrap, type Context } from './command.ts'
 import { printable } from './output.ts'
 
-/** On stderr, so that stdout has only the result. */
+/** Prints the warning to stderr, so that stdout contains only the result. */
 export async function warnOfQuarantine({ client, terminal }: Context): Promise<void> {
-  // If the node does not answer, the command's own request reports that.
+  // If the daemon is unreachable, the command's own request reports the error.
   const info = await client()
     .get<NodeInfo>('/v1/info')
     .catch(() => undefined)

@@ -1,5 +1,5 @@
-// Signs a text with an SSH key of the user by OpenSSH's own program, which asks for a passphrase or
-// a touch itself.
+// Signs text with the user's SSH key by running ssh-keygen, which prompts for the passphrase or
+// security key if necessary.
 
 import { spawnSync } from 'node:child_process'
 import { failure } from './failure.ts'
@@ -12,7 +12,7 @@ export function signWithSsh(text: string, key: string): string {
   })
   if (signed.status === 0) return signed.stdout
   const why = /(unknown|illegal|invalid) option -- '?Y/.test(signed.stderr ?? '')
-    ? 'it is too old; signatures need OpenSSH 8.1'
+    ? 'signing requires OpenSSH 8.1 or later'
     : (signed.error?.message ?? signed.stderr.trim())
   throw failure('no_ssh', `ssh-keygen could not sign with ${key}: ${why}`)
 }

@@ -1,23 +1,23 @@
-// The command line's access to its process: output, environment, time and Ctrl-C. Commands get a
-// `Terminal`, which tests can replace. Results go to `out`, progress and notes to `err`.
+// Wraps the process's output, environment, clock and signals in a `Terminal`, which tests can
+// replace. Results go to `out`; progress and notes go to `err`.
 
 import { setTimeout as delay } from 'node:timers/promises'
 
 export interface Sink {
-  /** Resolves when more may be written. */
+  /** Resolves when the stream can accept more data. */
   write(data: string | Uint8Array): Promise<void>
   readonly tty: boolean
-  /** Infinity if the output is not a terminal: piped text is never cut. */
+  /** Infinity if the output is not a terminal, so that piped text is never truncated. */
   readonly columns: () => number
   readonly colours: boolean
 }
 
-/** The standard input, typed or piped. */
+/** Standard input, from a terminal or a pipe. */
 export interface Keyboard {
   readonly tty: boolean
   readonly rows: () => number
   readonly columns: () => number
-  /** Each key as it is pressed, also Ctrl-C. The mode is undone at the end of the process. */
+  /** Sets raw mode, which delivers every key immediately, including Ctrl-C. It is reset on exit. */
   raw(on: boolean): void
   onBytes(listener: (bytes: Uint8Array) => void, onEnd: () => void): () => void
 }
@@ -33,14 +33,14 @@ export interface Terminal {
   /** Rejects with the signal's reason. */
   sleep(milliseconds: number, signal?: AbortSignal): Promise<void>
   /**
-   * Calls `listener` on Ctrl-C instead of ending the process. Returns a function that undoes it.
+   * Calls `listener` on Ctrl-C instead of exiting. Returns a function that removes the listener.
    */
   onInterrupt(listener: () => void): () => void
-  /** Calls `listener` on the first SIGTERM or Ctrl-C. A second one ends the process at once. */
+  /** Calls `listener` on the first SIGTERM or Ctrl-C. A second signal terminates the process. */
   onStop(listener: () => void): () => void
   /**
-   * Calls `listener` on each SIGHUP instead of ending the process. Returns a function that undoes
-   * it.
+   * Calls `listener` on each SIGHUP instead of exiting. Returns a function that removes the
+   * listener.
    */
   onHangup(listener: () => void): () => void
 }
@@ -58,8 +58,8 @@ function sinkOf(stream: NodeJS.WriteStream): Sink {
   }
 }
 
-// The stream is made on first use. If it were made at the start, a plain read from a pipe would
-// fail while no data has come (`gridnode invite | gridnode join -`).
+// Creates the stream on first use. Creating it at startup would make a synchronous read from a pipe
+// fail until data arrives (`gridnode invite | gridnode join -`).
 function keyboardOf(standardInput: () => NodeJS.ReadStream): Keyboard {
   return {
     get tty() {
@@ -89,9 +89,9 @@ function keyboardOf(standardInput: () => NodeJS.ReadStream): Keyboard {
 export function processTerminal(): Terminal {
   for (const stream of [process.stdout, process.stderr]) {
     stream.on('error', (error: NodeJS.ErrnoException) => {
-      // The reader has closed the pipe (`| head`), which is no failure.
+      // The reader has closed the pipe (`| head`), which is not an error.
       if (error.code === 'EPIPE') process.exit(0)
-      // The terminal was closed. A node goes on without it.
+      // EIO means that the terminal was closed. The daemon keeps running without it.
       if (error.code !== 'EIO') throw error
     })
   }

@@ -1,5 +1,5 @@
-// The key by which a user owns jobs. It is made on first use and stored in a file that only its
-// owner may read (mode 0600, 64 hexadecimal digits of the Ed25519 seed). Whoever has it can cancel
+// Manages the key that identifies the owner of a job. It is created on first use and stored as 64
+// hexadecimal digits (the Ed25519 seed) in a file with mode 0600. Anyone who has the key can cancel
 // the user's jobs.
 
 import { randomBytes } from 'node:crypto'
@@ -27,11 +27,11 @@ export interface User {
   readonly signer: Signer
 }
 
-/** The user of this process, with the key. Makes the key if there is none. */
+/** Returns the current user and their key, creating the key if necessary. */
 export function openUser(terminal: Terminal): User {
   const name = userName(terminal)
   const path = userKeyPath(terminal)
-  const key = keyPairFromSeed(readSeed(path) ?? makeSeed(path))
+  const key = keyPairFromSeed(readSeed(path) ?? createSeed(path))
   return { name, signer: { name: userSignerName(name), key } }
 }
 
@@ -49,7 +49,7 @@ export function callerSigner(terminal: Terminal): (target: string) => string | u
   }
 }
 
-/** Random bytes in hexadecimal, by which two equal jobs differ. */
+/** Returns random bytes in hexadecimal, which distinguish otherwise identical jobs. */
 export function freshNonce(): string {
   return toHex(randomBytes(16))
 }
@@ -61,19 +61,19 @@ function userKeyPath(terminal: Terminal): string {
   return join(config || join(home || homedir(), '.config'), 'gridnode', 'user.key')
 }
 
-/** The user's name at the site: the login without its domain, or $GRIDNODE_USER. */
+/** Returns the user name at the site: $GRIDNODE_USER, or the login without its domain. */
 export function userName(terminal: Terminal): string {
   let name = terminal.env['GRIDNODE_USER']
   try {
     name ||= domainLogin(userInfo().username)?.short ?? userInfo().username
   } catch {
-    // A user id without an account, as in containers.
+    // The uid has no passwd entry, which is common in containers.
     name ||= `uid-${process.getuid?.() ?? 0}`
   }
   if (/^[A-Za-z0-9._-]{1,64}$/.test(name)) return name
   throw usageFailure(
-    `the user name '${name}' has characters other than letters, digits, '.', '_' and '-'; ` +
-      'set GRIDNODE_USER to a name without them',
+    `invalid user name '${name}': only letters, digits, '.', '_' and '-' are allowed; set ` +
+      'GRIDNODE_USER to a valid name',
   )
 }
 
@@ -84,9 +84,10 @@ function readSeed(path: string): Uint8Array | undefined {
     if ((mode & 0o077) !== 0) {
       throw failure(
         'key_open',
-        `the user key ${path} is open to other users (mode ${(mode & 0o777).toString(8)}, ` +
-          `expected 600). If nobody took it, run 'chmod 600 ${path}'. If you are not sure, ` +
-          'remove it: a new one is made, and jobs of the old one can no longer be cancelled.',
+        `user key ${path} is accessible to other users (mode ${(mode & 0o777).toString(8)}, ` +
+          `expected 600). Run 'chmod 600 ${path}'. If the key may have been copied, remove it ` +
+          'instead: a new key is generated, and jobs submitted with the old key can no longer be ' +
+          'cancelled.',
       )
     }
     text = readFileSync(path, 'utf8')
@@ -98,13 +99,13 @@ function readSeed(path: string): Uint8Array | undefined {
   if (seed?.length === 32) return seed
   throw failure(
     'key_malformed',
-    `the user key ${path} is damaged: expected 64 hexadecimal digits. Put back a copy, or ` +
-      'remove it to have a new one made.',
+    `user key ${path} is corrupt: expected 64 hexadecimal digits. Restore it from a backup, or ` +
+      'remove it to generate a new key.',
   )
 }
 
-/** If two commands make a key at once, the first link wins, and the other command reads it. */
-function makeSeed(path: string): Uint8Array {
+/** If two commands create a key concurrently, the first link wins and both use that key. */
+function createSeed(path: string): Uint8Array {
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 })
   const fresh = `${path}.${toHex(randomBytes(6))}`
   try {
