@@ -1,7 +1,7 @@
-// Makes the archive for machines without npm (`npm run archive`): one file with the compiled
-// program, its native packages and Node, for the platform that it is made on.
+// Builds the archive for machines without npm (`npm run archive`). It contains the compiled
+// program, its native packages and Node for the build platform.
 //
-//   dist/gridnode-VERSION-linux-x64.tar.gz     unpack it anywhere, run cli/gridnode
+//   dist/gridnode-VERSION-linux-x64.tar.gz     unpack anywhere and run cli/gridnode
 
 import { spawnSync } from 'node:child_process'
 import {
@@ -17,7 +17,7 @@ import {
 import { join, relative } from 'node:path'
 import { bundleProgram } from './bundle.ts'
 
-interface Description {
+interface PackageManifest {
   readonly version: string
   readonly files: readonly string[]
   readonly dependencies?: Readonly<Record<string, string>>
@@ -25,12 +25,12 @@ interface Description {
 
 const platform = `${process.platform}-${process.arch}`
 
-/** @returns the archive's path */
-export async function writeArchive(root: string, folder: string): Promise<string> {
-  const { version, files } = descriptionIn(root)
+/** Builds the archive and returns its path. */
+export async function writeArchive(root: string, directory: string): Promise<string> {
+  const { version, files } = readManifest(root)
   const name = `gridnode-${version}-${platform}`
-  mkdirSync(folder, { recursive: true })
-  const scratch = mkdtempSync(join(folder, '.making-'))
+  mkdirSync(directory, { recursive: true })
+  const scratch = mkdtempSync(join(directory, '.making-'))
   try {
     const top = join(scratch, name)
     await bundleProgram(root, top)
@@ -39,8 +39,8 @@ export async function writeArchive(root: string, folder: string): Promise<string
       cpSync(join(root, path), join(top, path), { recursive: true })
     }
     for (const one of packagesFor(root)) copyPackage(root, top, one)
-    const archive = join(folder, `${name}.tar.gz`)
-    const ran = spawnSync(
+    const archive = join(directory, `${name}.tar.gz`)
+    const result = spawnSync(
       'tar',
       [
         '--create',
@@ -58,40 +58,41 @@ export async function writeArchive(root: string, folder: string): Promise<string
       ],
       { encoding: 'utf8' },
     )
-    if (ran.status !== 0) throw new Error(`tar failed: ${ran.error?.message ?? ran.stderr}`)
+    if (result.status !== 0)
+      throw new Error(`tar failed: ${result.error?.message ?? result.stderr}`)
     return archive
   } finally {
     rmSync(scratch, { recursive: true })
   }
 }
 
-function descriptionIn(folder: string): Description {
-  return JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as Description
+function readManifest(directory: string): PackageManifest {
+  return JSON.parse(readFileSync(join(directory, 'package.json'), 'utf8')) as PackageManifest
 }
 
-/** The packages that the compiled program needs at run time, with their own dependencies. */
+/** Returns the run-time packages of the compiled program, including transitive dependencies. */
 function packagesFor(root: string): ReadonlySet<string> {
   const found = new Set([`node-${platform}`])
   const add = (names: readonly string[]): void => {
     for (const name of names) {
-      // Some are only for other runtimes, and npm does not install them.
+      // Some dependencies are only for other runtimes, so npm does not install them.
       if (found.has(name) || !existsSync(join(root, 'node_modules', name))) continue
       found.add(name)
-      add(Object.keys(descriptionIn(join(root, 'node_modules', name)).dependencies ?? {}))
+      add(Object.keys(readManifest(join(root, 'node_modules', name)).dependencies ?? {}))
     }
   }
-  add(Object.keys(descriptionIn(root).dependencies ?? {}))
+  add(Object.keys(readManifest(root).dependencies ?? {}))
   return found
 }
 
-/** Leaves out compiled parts for other platforms, and Node's own headers and manual. */
+/** Copies a package, omitting binaries for other platforms and Node's headers and manual. */
 function copyPackage(root: string, top: string, name: string): void {
   const source = join(root, 'node_modules', name)
   const isNode = name === `node-${platform}`
-  const left = isNode ? ['include', 'share'] : ['deps', 'src']
+  const excluded = isNode ? ['include', 'share'] : ['deps', 'src']
   const others = join(source, 'prebuilds')
   if (existsSync(others)) {
-    left.push(
+    excluded.push(
       ...readdirSync(others)
         .filter((one) => one !== platform)
         .map((one) => join('prebuilds', one)),
@@ -99,7 +100,7 @@ function copyPackage(root: string, top: string, name: string): void {
   }
   cpSync(source, join(top, 'node_modules', name), {
     recursive: true,
-    filter: (path) => !left.includes(relative(source, path)),
+    filter: (path) => !excluded.includes(relative(source, path)),
   })
 }
 

@@ -1,14 +1,13 @@
-// Compiles the program into JavaScript: one file for each of its processes, and more for what they
-// share. Compiled, it starts in a third of the time that the thousand source files take. `npm pack`
-// and an installation from git do this; a checkout runs its sources. The folder that is written has
-// the shape of an installed package:
+// Compiles the program to JavaScript: one file per process, plus shared chunks. The compiled
+// program starts three times faster than the sources. `npm pack` and installation from git run this
+// step; a checkout runs the sources. The output has the layout of an installed package:
 //
-//   cli/gridnode, cli/demo/job/   as they are
-//   lib/                          the program, and the licences of the libraries in it
-//   node/console/page/            what the web console has beside its script
-//   cli/compat/drmaa/             the source of a library that is compiled where it is used
+//   cli/gridnode, cli/demo/job/   copied unchanged
+//   lib/                          the program and the licenses of its libraries
+//   node/console/page/            static files of the web console
+//   cli/compat/drmaa/             source of a library that is compiled on the target
 //
-// Native packages are not bundled. They are in `node_modules` of the folder, or of one above it.
+// Native packages are not bundled. They are loaded from the nearest `node_modules`.
 
 import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, join, relative } from 'node:path'
@@ -27,7 +26,7 @@ const copied = [
   'cli/compat/drmaa/session.h',
 ]
 
-/** Processes and threads that the program starts by their file. */
+/** Entry points of the child processes and worker threads. */
 const companions = [
   'node/scheduler/processes/starter-process.ts',
   'node/staging/small-files-worker.ts',
@@ -41,18 +40,18 @@ const banner = [
   "const programRoot = new URL('../', import.meta.url)",
 ].join('\n')
 
-/** @param entry what `lib/` has beside the companions; tests have programs of their own */
+/** @param entry the main entry point; tests supply their own */
 export async function bundleProgram(
   root: string,
-  folder: string,
+  directory: string,
   entry = 'cli/main.ts',
 ): Promise<void> {
-  rmSync(join(folder, 'lib'), { recursive: true, force: true })
+  rmSync(join(directory, 'lib'), { recursive: true, force: true })
   const { metafile } = await build({
     metafile: true,
     absWorkingDir: root,
     entryPoints: [entry, ...companions],
-    outdir: join(folder, 'lib'),
+    outdir: join(directory, 'lib'),
     entryNames: '[name]',
     chunkNames: '[name]-[hash]',
     bundle: true,
@@ -63,24 +62,22 @@ export async function bundleProgram(
     legalComments: 'none',
     external: native,
     banner: { js: banner },
-    plugins: [filesBesideTheSource(root)],
+    plugins: [sourceRelativePaths(root)],
     logLevel: 'warning',
   })
   const { buildPage } = await import('../../node/console/page-build.ts')
   const page = buildPage(root)
-  writeFileSync(join(folder, 'lib/console-page.json'), JSON.stringify(page.scripts))
+  writeFileSync(join(directory, 'lib/console-page.json'), JSON.stringify(page.scripts))
   const inputs = [...Object.keys(metafile.inputs), ...page.inputs]
-  writeFileSync(join(folder, 'lib/LICENCES.txt'), licensesOf(root, inputs))
-  if (folder === root) return
-  for (const path of copied) cpSync(join(root, path), join(folder, path), { recursive: true })
+  writeFileSync(join(directory, 'lib/LICENCES.txt'), licensesOf(root, inputs))
+  if (directory === root) return
+  for (const path of copied) cpSync(join(root, path), join(directory, path), { recursive: true })
 }
 
-/**
- * A source file finds other files relative to its own place, which is another one after bundling.
- */
-function filesBesideTheSource(root: string): Plugin {
+/** Rewrites paths relative to `import.meta.url`, because bundling moves the source file. */
+function sourceRelativePaths(root: string): Plugin {
   return {
-    name: 'files beside the source',
+    name: 'source-relative paths',
     setup(bundle) {
       bundle.onLoad({ filter: /\/(cli|node)\/.*\.ts$/ }, ({ path }) => {
         if (path.includes('/node_modules/')) return undefined
