@@ -4,16 +4,16 @@ import type { AccountResponse } from '../../node/http/api/users.ts'
 import type { Context } from '../base/command.ts'
 import { valueOf, type Constraint } from './job-home.ts'
 
-/** If this site does not know the key, the client proves it by the login and asks again. */
+/** If the site does not know the key, the client registers it through the login and retries. */
 export function askAccount(
   context: Context,
   site: string,
-  constraint?: Constraint,
+  params?: Constraint,
 ): Promise<AccountResponse> {
   return valueOf<AccountResponse>(context, {
     site,
     verb: 'account',
     job: '',
-    ...(constraint && { wish: constraint }),
+    ...(params && { wish: params }),
   })
 }

@@ -1,4 +1,4 @@
-// What pays for jobs, a row each: what it gets, has spent and has left.
+// Formats a table of allowances with their limit, spending and remaining credits.
 
 import type { AllowanceRow } from '../../node/http/api/users.ts'
 import type { Context } from '../base/command.ts'
@@ -13,30 +13,30 @@ export function allowanceTable(
   const isShared = allowances.some(({ granted }) => granted !== undefined)
   return table(
     [
-      { title: 'PAYS FROM', shrinkTo: 9 },
-      { title: 'GETS', ...right },
+      { title: 'ALLOWANCE', shrinkTo: 9 },
+      { title: 'LIMIT', ...right },
       { title: isShared ? 'SPENT HERE' : 'SPENT', ...right },
-      { title: 'HELD', ...right },
+      { title: 'RESERVED', ...right },
       ...(isShared ? [{ title: 'GRANTED', ...right }] : []),
       { title: 'LEFT', ...right },
       { title: 'UNTIL' },
-      { title: 'THEN' },
+      { title: 'IF SPENT' },
     ],
     allowances.map((one) => [
-      one.project ?? 'own',
-      getsText(one),
+      one.project ?? 'personal',
+      limitText(one),
       credits(one.spent),
       credits(one.held),
       ...(isShared ? [credits(one.granted ?? '0')] : []),
       one.left === undefined ? '-' : credits(one.left),
       lastDay(one),
-      one.of === undefined ? thenText[one.beyond] : 'asks for more',
+      one.of === undefined ? thenText[one.beyond] : 'requests more',
     ]),
     { width: terminal.out.columns(), style },
   )
 }
 
-function getsText({ of, gets, period }: AllowanceRow): string {
+function limitText({ of, gets, period }: AllowanceRow): string {
   if (of !== undefined && gets === '0') return `on request from ${of}`
-  return of === undefined ? `${credits(gets)} a ${period}` : `${credits(gets)} of ${of}`
+  return of === undefined ? `${credits(gets)}/${period}` : `${credits(gets)} from ${of}`
 }

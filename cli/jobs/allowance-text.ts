@@ -1,36 +1,41 @@
-// Words for what a person or a project may still spend.
+// Describes the remaining allowance of a user or a project.
 
 import type { AllowanceRow } from '../../node/http/api/users.ts'
 import { credits, day } from '../base/output.ts'
 
-/** What becomes of jobs when an allowance is spent. */
+/** The effect on jobs when an allowance is exhausted. */
 export const thenText = {
   stop: 'jobs wait',
-  slow: 'jobs go last',
-  warn: 'only told',
+  slow: 'low priority',
+  warn: 'warn only',
 } as const satisfies Record<AllowanceRow['beyond'], string>
 
-/** Its last day, by the calendar in UTC. */
+/** Returns the last day of the allowance period, in UTC. */
 export function lastDay({ untilEpochMs }: AllowanceRow): string {
   return day(untilEpochMs - 1)
 }
 
-/** `physics has 410.00 left until 2026-12-31`, and from nine tenths on what is spent */
+/**
+ * Formats a line such as `physics has 410.00 left until 2026-12-31`, plus the spending from 90% on.
+ */
 export function allowanceText(row: AllowanceRow, user: string): string {
   const { project, left, held, gets, beyond, of, nearlySpent: nearly } = row
   const spent = String(BigInt(row.spent) + BigInt(row.granted ?? 0))
   const more =
     nearly && left !== undefined
-      ? `: ${credits(nearly.spent)} of ${credits(nearly.gets)} are spent`
+      ? `: ${credits(nearly.spent)} of ${credits(nearly.gets)} spent`
       : ''
   if (of !== undefined) {
-    return `${project} has ${credits(left ?? '0')} left here, and asks ${of} for more${more}`
+    return (
+      `${project} has ${credits(left ?? '0')} left at this site and requests more from ` +
+      `${of}${more}`
+    )
   }
   const rest =
     left === undefined
       ? `has spent ${credits(spent)} of ${credits(gets)}`
       : `has ${credits(left)} left`
   const isSlow = beyond === 'slow' && BigInt(spent) + BigInt(held) >= BigInt(gets)
-  const last = isSlow ? '; jobs that it pays for go behind all others' : ''
+  const last = isSlow ? '; its jobs have the lowest priority' : ''
   return `${project ?? user} ${rest} until ${lastDay(row)}${more}${last}`
 }

@@ -1,5 +1,5 @@
-// The common part of the commands that change a job: finds the jobs by id or filter, sends the
-// signed requests, and waits a while for the answers of the hosts.
+// Shared implementation of the job control commands: selects jobs by id or filter, sends the signed
+// requests, and waits a limited time for the hosts to respond.
 
 import type { AskedRow, JobDetail } from '../../node/http/api/jobs.ts'
 import type { JobRequest } from '../../protocol/rules/jobs/request.ts'
@@ -12,23 +12,23 @@ import { allJobs, stateAsked, type Filter } from './job-filter.ts'
 import { askVerb, homeOf, type Constraint, type JobHome } from './job-home.ts'
 
 export const filterOptions: OptionTable = {
-  name: { kind: 'value', value: 'NAME', help: 'every open job of this name' },
-  user: { kind: 'value', short: 'u', value: 'NAME', help: 'every open job of this user' },
+  name: { kind: 'value', value: 'NAME', help: 'select unfinished jobs with this name' },
+  user: { kind: 'value', short: 'u', value: 'NAME', help: 'select unfinished jobs of this user' },
   state: {
     kind: 'value',
     value: 'STATE',
-    help: 'every job in this state: waiting, held, active, ...',
+    help: 'select jobs in this state: waiting, held, active, ...',
   },
-  site: { kind: 'value', value: 'SITE', help: 'every open job with tasks at this site' },
-  queue: { kind: 'value', short: 'q', value: 'NAME', help: 'every open job of this queue' },
+  site: { kind: 'value', value: 'SITE', help: 'select unfinished jobs with tasks at this site' },
+  queue: { kind: 'value', short: 'q', value: 'NAME', help: 'select unfinished jobs in this queue' },
 }
 
 export const verbOptions: OptionTable = {
-  operator: { kind: 'flag', help: "as an operator of the job's home: jobs of all its users" },
+  operator: { kind: 'flag', help: "act as an operator of the home site, on any user's jobs" },
   wait: {
     kind: 'value',
     value: 'SECONDS',
-    help: 'how long to wait for the sites (default 10)',
+    help: 'time to wait for the sites to respond (default: 10)',
   },
 }
 
@@ -44,93 +44,97 @@ function filterOf(context: Context): Filter {
 }
 
 /**
- * The chosen jobs: those that are named, or all that fit the filter. Without a user in the filter,
- * only one's own.
+ * Returns the jobs named on the command line or matched by the filter. Unless the filter specifies
+ * a user, it matches only the caller's jobs.
  */
-export async function jobsMeant(context: Context, words: readonly string[]): Promise<string[]> {
+export async function jobsMeant(context: Context, jobArgs: readonly string[]): Promise<string[]> {
   const filter = filterOf(context)
   const isFiltered = Object.values(filter).some((value) => value !== undefined)
-  if (words.length > 0 && isFiltered) {
-    throw usageFailure('name jobs, or choose them by options; not both')
+  if (jobArgs.length > 0 && isFiltered) {
+    throw usageFailure('specify either job ids or filter options, not both')
   }
-  if (words.length > 0) return [...words]
-  if (!isFiltered) throw usageFailure("expected a job's id; 'gridnode status' lists them")
+  if (jobArgs.length > 0) return [...jobArgs]
+  if (!isFiltered) throw usageFailure("expected a job id; run 'gridnode status' to list jobs")
   const user = filter.user ?? userName(context.terminal)
   const { name, state: is, site, queue } = filter
   const jobs = await allJobs(context, { state: 'open', user, name, is, site, queue })
   return jobs.map(({ job }) => job)
 }
 
-interface Said {
+interface ControlResult {
   readonly job: string
   readonly detail: string
   readonly sites: AskedRow['sites']
   readonly now: JobDetail
 }
 
-/** Sends a request for each job. If one is refused, the others are still sent. */
+/** Sends one request per job. A rejected request does not prevent the others. */
 export async function runVerb(
   context: Context,
   verb: JobRequest['verb'],
   words: readonly string[],
-  constraint: Constraint = {},
+  params: Constraint = {},
 ): Promise<number> {
   const { terminal, json } = context
   const seconds = numberOption(context.args, 'wait', { min: 0, max: 99_999 }) ?? 10
   const untilMs = terminal.nowEpochMs() + seconds * 1_000
-  const said: Said[] = []
+  const results: ControlResult[] = []
   let firstRefusal: CommandFailure | undefined
-  const meant = await jobsMeant(context, words)
-  if (meant.length === 0) {
-    await terminal.out.write(json ? jsonText([]) : 'no open job is like that\n')
+  const selected = await jobsMeant(context, words)
+  if (selected.length === 0) {
+    await terminal.out.write(json ? jsonText([]) : 'no matching unfinished jobs\n')
     return exitCodes.done
   }
-  for (const word of meant) {
+  for (const word of selected) {
     try {
-      said.push(await askOne(context, { verb, word, wish: constraint, untilMs }))
-      if (!json) await terminal.out.write(saidText(context, said.at(-1)!))
+      results.push(await requestOne(context, { verb, word, wish: params, untilMs }))
+      if (!json) await terminal.out.write(resultText(context, results.at(-1)!))
     } catch (error) {
       if (!(error instanceof CommandFailure) || error.exitCode !== exitCodes.failed) throw error
       firstRefusal ??= error
-      if (meant.length > 1) await terminal.err.write(`job ${word}: ${printable(error.message)}\n`)
+      if (selected.length > 1)
+        await terminal.err.write(`job ${word}: ${printable(error.message)}\n`)
     }
   }
-  const shown = words.length === 1 ? said[0] : said
-  if (json && said.length > 0) await terminal.out.write(jsonText(shown))
-  if (firstRefusal && meant.length === 1) throw firstRefusal
-  const isRefused = said.some(({ sites }) => sites.some(({ state }) => state === 'refused'))
+  const shown = words.length === 1 ? results[0] : results
+  if (json && results.length > 0) await terminal.out.write(jsonText(shown))
+  if (firstRefusal && selected.length === 1) throw firstRefusal
+  const isRefused = results.some(({ sites }) => sites.some(({ state }) => state === 'refused'))
   return firstRefusal || isRefused ? exitCodes.failed : exitCodes.done
 }
 
-interface One {
+interface ControlRequest {
   readonly verb: JobRequest['verb']
   readonly word: string
   readonly wish: Constraint
   readonly untilMs: number
 }
 
-async function askOne(context: Context, { verb, word, wish, untilMs }: One): Promise<Said> {
+async function requestOne(
+  context: Context,
+  { verb, word, wish: params, untilMs }: ControlRequest,
+): Promise<ControlResult> {
   const isOperator = context.args.flag('operator')
   const home = await homeOf(context, word, isOperator)
   const nonce = freshNonce()
   const { tasks } = home.name
-  const answer = await askVerb(context, home, {
+  const response = await askVerb(context, home, {
     verb,
     nonce,
     isOperator,
-    ...wish,
+    ...params,
     ...(tasks !== undefined && { tasks }),
   })
-  const now = await settled(context, home, { now: answer.job, nonce, untilMs })
-  return { job: home.job, detail: answer.detail, sites: sitesOf(now, nonce), now }
+  const now = await awaitSites(context, home, { now: response.job, nonce, untilMs })
+  return { job: home.job, detail: response.detail, sites: sitesOf(now, nonce), now }
 }
 
 function sitesOf(job: JobDetail, nonce: string): AskedRow['sites'] {
   return job.asked?.find((row) => row.nonce === nonce)?.sites ?? []
 }
 
-/** Until every site has answered, or a time limit. */
-async function settled(
+/** Polls the job until every site has responded or the timeout expires. */
+async function awaitSites(
   context: Context,
   home: JobHome,
   { now, nonce, untilMs }: { now: JobDetail; nonce: string; untilMs: number },
@@ -146,7 +150,7 @@ async function settled(
   return latest
 }
 
-function saidText(context: Context, { job, detail, sites }: Said): string {
+function resultText(context: Context, { job, detail, sites }: ControlResult): string {
   const width = Math.min(context.terminal.out.columns(), 100)
   const lines = wrap(`job ${job} ${printable(detail)}`, width)
   for (const { site, tasks, state, words } of sites) {
@@ -155,7 +159,7 @@ function saidText(context: Context, { job, detail, sites }: Said): string {
       state === 'refused'
         ? `${which}: refused: ${words}`
         : state === 'sent'
-          ? `${which}: no answer yet; it is told again until there is one`
+          ? `${which}: no response yet; the request is retried until the site responds`
           : state === 'void'
             ? `${which}: ${words}`
             : undefined

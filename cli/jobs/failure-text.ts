@@ -1,4 +1,4 @@
-// Shows why the tasks of a job failed: one paragraph for each cause, with the end of the log.
+// Formats the failed tasks of a job: one paragraph per cause, with the end of the log.
 
 import type { FailureGroup, JobDetail, TaskRow } from '../../node/http/api/jobs.ts'
 import { taskReasonOf } from '../../protocol/rules/jobs/legacy-reasons.ts'
@@ -8,12 +8,12 @@ import { cut, plural, printable } from '../base/output.ts'
 
 const groupsShown = 10
 
-/** Ends with a newline, or is empty if no row has failed. */
+/** Returns text that ends in a newline, or '' if no task has failed. */
 export function failuresText(context: Context, detail: JobDetail, columns: number): string {
   const failed = detail.taskRows
     .filter(({ state }) => state === 'failed')
     .toSorted((a, b) => a.task - b.task)
-  // A home of an older version sends no groups.
+  // A home that runs an older version does not send groups.
   const groups = (
     detail.failures ??
     failed.map((first): FailureGroup => ({ tasks: String(first.task), count: 1, first }))
@@ -30,13 +30,16 @@ export function failuresText(context: Context, detail: JobDetail, columns: numbe
 }
 
 function groupLines({ tasks, count, first, tail }: FailureGroup, width: number): string[] {
-  const who =
+  const subject =
     count === 1
       ? `task ${first.task} failed at ${first.site}`
       : `${plural(count, 'task')} (${cut(tasks, 40)}) failed`
   const cause = causeText(first)
   const advice = taskReasonOf(first) === 'exit_code' ? exitCodeAdvice(first.exitCode) : undefined
-  const [head = '', ...rest] = wrap(printable(cause === '' ? who : `${who}, ${cause}`), width)
+  const [head = '', ...rest] = wrap(
+    printable(cause === '' ? subject : `${subject}, ${cause}`),
+    width,
+  )
   const of = count === 1 ? '' : ` of task ${first.task}`
   const more = [
     ...rest,

@@ -1,6 +1,6 @@
-// Writes a job's result files into a directory. A file gets its name only when it is complete. An
-// existing file is overwritten only if that was asked for. No name can lead out of the directory.
-// Standard output and error get the names that the job's script chose.
+// Downloads a job's result files into a directory. Each file is renamed into place only when it is
+// complete. Existing files are overwritten only on request, and no path can escape the directory.
+// Standard output and standard error get the names specified by the job's script.
 
 import { createReadStream, existsSync, statSync } from 'node:fs'
 import { mkdir, open, rename, rm, utimes, writeFile } from 'node:fs/promises'
@@ -16,8 +16,8 @@ import { cutShort, fetchSmall, inBundles, isSmall } from './fetch-small.ts'
 import type { JobReader } from './job-home.ts'
 import { taskRowsOf } from './task-rows.ts'
 
-/** More would be no faster, because the node reads from one disk. */
-const fetchedAtOnce = 8
+/** More concurrency would not be faster, because the daemon reads from a single disk. */
+const concurrentFetches = 8
 
 export interface Fetch {
   readonly detail: JobDetail
@@ -48,7 +48,10 @@ export async function fetchResults(
   const files = placed(found, { detail, sites, directory })
   for (const file of files) checkTarget(file, directory, fetch)
   if (statSync(directory, { throwIfNoEntry: false })?.isDirectory() === false) {
-    throw failure('exists', `${fetch.into} is no directory; name one, or a new one`)
+    throw failure(
+      'exists',
+      `${fetch.into} is not a directory; specify an existing or new directory`,
+    )
   }
   const line = liveLine(terminal.err, () => terminal.nowEpochMs())
   const sizeBytes = files.reduce((sum, file) => sum + file.sizeBytes, 0)
@@ -64,16 +67,16 @@ export async function fetchResults(
       done += bytes
       line.show(transferText('fetching', done, sizeBytes))
     }
-    // Files with the same target are written one after another.
+    // Files with the same target are written sequentially.
     const groups = [...Map.groupBy(files, ({ target }) => target).values()]
     const isLone = ([first, more]: readonly PlacedFile[]): boolean =>
       first !== undefined && !more && isSmall(first)
     const bundles = inBundles(groups.filter(isLone).flat())
     const queue = [...bundles, ...groups.filter((group) => !isLone(group))]
-    const workers = Array.from({ length: fetchedAtOnce }, async () => {
+    const workers = Array.from({ length: concurrentFetches }, async () => {
       for (let next = queue.shift(); next; next = queue.shift()) {
-        const place = { directory, signal: stop.signal }
-        if (bundles.includes(next) && (await fetchSmall(job, next, place))) {
+        const location = { directory, signal: stop.signal }
+        if (bundles.includes(next) && (await fetchSmall(job, next, location))) {
           onBytes(next.reduce((sum, file) => sum + file.sizeBytes, 0))
           continue
         }
@@ -88,7 +91,7 @@ export async function fetchResults(
         }
       }
     })
-    // The others stop after the file that they have begun.
+    // After a failure, the other workers finish their current file and stop.
     for (const worker of workers) worker.catch(() => queue.splice(0))
     const ended = await Promise.allSettled(workers)
     for (const one of ended) if (one.status === 'rejected') throw one.reason
@@ -97,18 +100,18 @@ export async function fetchResults(
     }
   } catch (error) {
     if (!stop.signal.aborted) throw error
-    const detail = `interrupted; the files that are whole are in ${directory}`
+    const detail = `interrupted; the completed files are in ${directory}`
     throw new CommandFailure(exitCodes.interrupted, 'interrupted', detail)
   } finally {
     undo()
     line.clear()
   }
-  // Two streams for one file count as one file.
+  // Two streams with the same target count as one file.
   const written = new Set(files.map(({ target }) => target))
   return { directory, files: written.size, sizeBytes }
 }
 
-/** A node that still runs an older version does not report empty folders. */
+/** Lists the results. A daemon that runs an older version cannot report empty directories. */
 async function listOf(job: JobReader): Promise<readonly ResultFile[]> {
   return job.results(true).catch((error: unknown) => {
     if (error instanceof CommandFailure && error.code === 'malformed') return job.results(false)
@@ -119,7 +122,7 @@ async function listOf(job: JobReader): Promise<readonly ResultFile[]> {
 interface PlacedFile extends ResultFile {
   /** Relative to the directory. */
   readonly target: string
-  /** It is appended to an earlier file with the same target. */
+  /** Whether the file is appended to an earlier file with the same target. */
   readonly behind: boolean
 }
 
@@ -130,7 +133,9 @@ interface Placing {
   readonly directory: string
 }
 
-/** The target of each file: for streams the names in the script, for all others their own names. */
+/**
+ * Assigns each file its target path: the name from the script for a stream, otherwise its own path.
+ */
 function placed(files: readonly ResultFile[], { detail, sites, directory }: Placing): PlacedFile[] {
   const taken = new Map<string, string>()
   const streams = new Map<string, StreamPaths>()
@@ -142,9 +147,9 @@ function placed(files: readonly ResultFile[], { detail, sites, directory }: Plac
     if (!match || !detail.streams) return [plain]
     const key = match[1] ?? ''
     const task = Number(match[1] ?? '0')
-    const place = { task, site: sites.get(task) ?? '' }
+    const location = { task, site: sites.get(task) ?? '' }
     const paths =
-      streams.get(key) ?? streamPaths({ ...detail.streams, ...detail }, place, isDirectory)
+      streams.get(key) ?? streamPaths({ ...detail.streams, ...detail }, location, isDirectory)
     streams.set(key, paths)
     const target = match[2] === 'out' ? paths.out : paths.error
     if (target === undefined) return []
@@ -155,24 +160,24 @@ function placed(files: readonly ResultFile[], { detail, sites, directory }: Plac
   })
 }
 
-/** If both streams go to one file, the errors come second. */
+/** Sorts stderr last, so that it follows stdout if both go to the same file. */
 function outFirst(a: ResultFile, b: ResultFile): number {
   const rank = ({ path }: ResultFile): number => (/(^|\/)stderr$/.test(path) ? 1 : 0)
   return rank(a) - rank(b)
 }
 
-/** All targets are checked before the first file is written. */
+/** Validates a target. All targets are validated before the first file is written. */
 function checkTarget(file: PlacedFile, directory: string, fetch: Fetch): void {
-  const fault = pathFault(file.path) ?? pathFault(file.target)
-  if (fault) {
-    const detail = `the node names a result '${file.path}' (${fault}); nothing was written`
+  const problem = pathFault(file.path) ?? pathFault(file.target)
+  if (problem) {
+    const detail = `the daemon reported an invalid result path '${file.path}' (${problem}); nothing was written`
     throw failure('bad_path', detail)
   }
   if (!fetch.force && existsSync(join(directory, file.target))) {
     throw failure(
       'exists',
-      `${join(directory, file.target)} exists; nothing was written. Choose another directory, or ` +
-        'overwrite with --force.',
+      `${join(directory, file.target)} already exists; nothing was written. Choose another ` +
+        'directory, or use --force to overwrite.',
     )
   }
 }
@@ -191,16 +196,16 @@ async function fetchFile(
   file: PlacedFile,
   { directory, target, signal, onBytes }: OneFile,
 ): Promise<void> {
-  // Beside the folders, so that none is made for a file that does not come.
+  // Uses the top directory, so that no subdirectory is created for a file that fails to download.
   const part = join(directory, `.part-${process.pid}-${(partNumber += 1)}`)
   try {
     const handle = await open(part, 'wx', file.executable ? 0o777 : 0o666)
     let size = 0
     try {
-      for await (const piece of job.resultFile(file.path, signal)) {
-        await handle.writeFile(piece)
-        size += piece.length
-        onBytes(piece.length)
+      for await (const chunk of job.resultFile(file.path, signal)) {
+        await handle.writeFile(chunk)
+        size += chunk.length
+        onBytes(chunk.length)
       }
     } finally {
       await handle.close()

@@ -1,5 +1,5 @@
-// Fetches many small results in one request, because a request for each would take longer than the
-// files.
+// Downloads many small result files in one request, because the per-request overhead would exceed
+// the transfer time.
 
 import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -22,16 +22,16 @@ export function isSmall({ sizeBytes }: ResultFile): boolean {
   return sizeBytes <= bundledBytesMax
 }
 
-/** Groups of files that fit into one answer. */
+/** Splits files into groups that each fit in one response. */
 export function inBundles<File extends ResultFile>(files: readonly File[]): File[][] {
   const bundles: File[][] = []
-  let [bundle, room]: [File[], number] = [[], 0]
+  let [bundle, freeBytes]: [File[], number] = [[], 0]
   for (const file of files) {
-    room -= file.sizeBytes
-    if (room < 0 || bundle.length === bundleChunksMax || bundles.length === 0) {
+    freeBytes -= file.sizeBytes
+    if (freeBytes < 0 || bundle.length === bundleChunksMax || bundles.length === 0) {
       bundle = []
       bundles.push(bundle)
-      room = bundleBytesMax - file.sizeBytes
+      freeBytes = bundleBytesMax - file.sizeBytes
     }
     bundle.push(file)
   }
@@ -39,15 +39,16 @@ export function inBundles<File extends ResultFile>(files: readonly File[]): File
 }
 
 /**
- * False when nothing was done: the job has another home, or the node still runs an older version.
+ * Returns false without downloading if the job has a remote home or the daemon runs an older
+ * version.
  */
 export async function fetchSmall(
   job: JobReader,
   files: readonly SmallResult[],
   { directory, signal }: { readonly directory: string; readonly signal: AbortSignal },
 ): Promise<boolean> {
-  const asked = files.filter(({ sizeBytes }) => sizeBytes > 0)
-  const paths = asked.map(({ path }) => path)
+  const requested = files.filter(({ sizeBytes }) => sizeBytes > 0)
+  const paths = requested.map(({ path }) => path)
   if (!job.smallFiles) return false
   let body: Uint8Array = new Uint8Array(0)
   try {
@@ -57,25 +58,35 @@ export async function fetchSmall(
     throw error
   }
   const contents = paths.length === 0 ? [] : (decodeBundle(body) ?? [])
-  const found = new Map(asked.map(({ path }, place) => [path, contents[place]]))
-  const made = new Set<string>()
+  const found = new Map(requested.map(({ path }, index) => [path, contents[index]]))
+  const created = new Set<string>()
   for (const file of files) {
     const bytes = found.get(file.path) ?? new Uint8Array(0)
     if (bytes.length !== file.sizeBytes) throw cutShort(file, bytes.length)
     const target = join(directory, file.target)
-    if (!made.has(dirname(target))) mkdirSync(dirname(target), { recursive: true })
-    made.add(dirname(target))
-    writeWhole(`${join(directory, '.part')}-${process.pid}-small`, target, bytes, file.executable)
+    if (!created.has(dirname(target))) mkdirSync(dirname(target), { recursive: true })
+    created.add(dirname(target))
+    writeAtomically(
+      `${join(directory, '.part')}-${process.pid}-small`,
+      target,
+      bytes,
+      file.executable,
+    )
   }
   return true
 }
 
-export function cutShort({ path, sizeBytes }: ResultFile, came: number): Error {
-  const detail = `${path} came with ${came} of ${sizeBytes} bytes; run the command again`
+export function cutShort({ path, sizeBytes }: ResultFile, receivedBytes: number): Error {
+  const detail = `incomplete download of ${path}: received ${receivedBytes} of ${sizeBytes} bytes; run the command again`
   return failure('cut_short', detail)
 }
 
-function writeWhole(part: string, target: string, bytes: Uint8Array, executable: boolean): void {
+function writeAtomically(
+  part: string,
+  target: string,
+  bytes: Uint8Array,
+  executable: boolean,
+): void {
   try {
     writeFileSync(part, bytes, { flag: 'wx', mode: executable ? 0o777 : 0o666 })
     renameSync(part, target)

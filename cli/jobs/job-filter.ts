@@ -1,4 +1,4 @@
-// Chooses jobs by name, user, state, site, queue or project.
+// Filters jobs by name, user, state, site, queue or project.
 
 import type { JobStateName, JobSummary } from '../../node/http/api/jobs.ts'
 import { likeName, likeSite } from '../../protocol/base/name-pattern.ts'
@@ -28,14 +28,14 @@ const states: Readonly<Record<JobStateName, true>> = {
   expired: true,
 }
 
-/** The value of --state, if it is a state. */
+/** Returns the value of --state. Throws a usage failure if it is not a job state. */
 export function stateAsked(args: Arguments): string | undefined {
-  const word = args.value('state')
-  if (word === undefined || Object.hasOwn(states, word)) return word
-  throw usageFailure(`--state: expected one of ${Object.keys(states).join(', ')}, got '${word}'`)
+  const state = args.value('state')
+  if (state === undefined || Object.hasOwn(states, state)) return state
+  throw usageFailure(`--state: expected one of ${Object.keys(states).join(', ')}, got '${state}'`)
 }
 
-/** Filters jobs of another site, which sends all of them. */
+/** Applies the filter on the client, because a remote site returns all of the user's jobs. */
 export function passes(job: JobSummary, { name, state, site, queue, project }: Filter): boolean {
   return (
     (name === undefined || job.name === name) &&
@@ -46,20 +46,20 @@ export function passes(job: JobSummary, { name, state, site, queue, project }: F
   )
 }
 
-/** The most jobs in one answer of the node. */
-const jobsAtOnce = 1_000
+/** Maximum number of jobs per response from the daemon. */
+const pageSize = 1_000
 
-/** All jobs that the node chooses by `query`, newest first. */
+/** Returns all jobs that match `query`, newest first. */
 export async function allJobs(context: Context, query: Query): Promise<readonly JobSummary[]> {
   const found = new Map<string, JobSummary>()
-  for (let skip = 0; ; skip += jobsAtOnce) {
+  for (let skip = 0; ; skip += pageSize) {
     const jobs = await context.client().get<readonly JobSummary[]>('/v1/jobs', {
       ...query,
-      limit: jobsAtOnce,
+      limit: pageSize,
       ...(skip > 0 && { skip }),
     })
-    // Jobs that were submitted in the meantime move the others back.
+    // Jobs submitted in the meantime shift the pages, so a job may be returned twice.
     for (const job of jobs) found.set(job.job, job)
-    if (jobs.length < jobsAtOnce) return [...found.values()]
+    if (jobs.length < pageSize) return [...found.values()]
   }
 }

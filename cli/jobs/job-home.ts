@@ -1,6 +1,6 @@
-// A job at its home: this node, or another site of the federation through it. At this node a job is
-// read with plain questions. Elsewhere each question is a request that its owner signs, for one
-// home and for the way through this node alone.
+// Accesses a job at its home, which is either the local site or a remote site reached through the
+// local daemon. Local jobs are read with plain API requests. Each request to a remote home is
+// signed by the job's owner, and is valid only for that home and only when relayed by this site.
 
 import type { JobDetail, NodeInfo, ResultFile, WhyResponse } from '../../node/http/api/jobs.ts'
 import type {
@@ -19,37 +19,37 @@ import { CommandFailure, exitCodes, failure } from '../base/failure.ts'
 import { freshNonce, openUser } from '../base/user-key.ts'
 import { jobName, type JobName } from './job-name.ts'
 
-/** What can be read of a job, wherever its home is. */
+/** Read access to a job, whether its home is local or remote. */
 export interface JobReader {
-  /** `tasks`: whose rows are wanted, as ranges. */
+  /** `tasks` selects the task rows to return, as ranges. */
   status(tasks?: string): Promise<JobDetail>
   why(): Promise<WhyResponse>
-  /** `directories`: with the empty ones. A node that does not know them answers `malformed`. */
+  /** `directories` includes empty directories. An older daemon rejects it with `malformed`. */
   results(directories: boolean): Promise<readonly ResultFile[]>
-  /** `path` as `results` gave it. */
+  /** `path` is as returned by `results`. */
   resultFile(path: string, signal?: AbortSignal): AsyncIterable<Uint8Array>
-  /** Many small ones, as chunk-bundle.ts says; only of a job of this node. */
+  /** Fetches several small files in the format of chunk-bundle.ts. Only for local jobs. */
   smallFiles?(paths: readonly string[], signal: AbortSignal): Promise<Uint8Array>
-  log(wanted: LogWanted, signal?: AbortSignal): AsyncIterable<Uint8Array>
+  log(request: LogWanted, signal?: AbortSignal): AsyncIterable<Uint8Array>
 }
 
 export interface LogWanted {
   readonly task: number
   readonly stream: 'stdout' | 'stderr'
-  /** Until the task has ended. */
+  /** Keeps reading until the task finishes. */
   readonly follow: boolean
 }
 
 export interface JobHome extends JobReader {
   readonly name: JobName
-  /** The whole id. */
+  /** The full job id. */
   readonly job: string
-  /** '' for this node. */
+  /** '' for the local site. */
   readonly site: string
   readonly detail: JobDetail
 }
 
-/** What a request asks for, beside its verb and its job. */
+/** The parameters of a request, other than its verb and job. */
 export type Constraint = Partial<
   Pick<JobRequest, 'tasks' | 'signal' | 'sites' | 'change' | 'exec' | 'keys' | 'claim'>
 >
@@ -57,17 +57,17 @@ export type Constraint = Partial<
 const followMs = 1_000
 
 /**
- * Finds the home of a job, and asks it for the job's state.
+ * Locates the home of a job and fetches the job's status from it.
  *
- * @param isOperator asks as an operator of the job's home
- * @throws the node's refusal for a job that is unknown or belongs to somebody else
+ * @param isOperator sends the request as an operator of the job's home
+ * @throws the daemon's error if the job is unknown or belongs to another user
  */
 export async function homeOf(
   context: Context,
-  word: string | undefined,
+  jobArg: string | undefined,
   isOperator = false,
 ): Promise<JobHome> {
-  const name = jobName(word)
+  const name = jobName(jobArg)
   const client = context.client()
   const isHere =
     name.site === undefined || name.site === (await client.get<NodeInfo>('/v1/info')).site
@@ -78,15 +78,17 @@ export async function homeOf(
   const { site, job: id } = here
     ? await located(context, name.id, here)
     : { site: name.site!, job: name.id }
-  const detail = await jobAt(context, { site, job: id, isOperator }).status()
+  const detail = await remoteJob(context, { site, job: id, isOperator }).status()
   const { job } = detail
-  return { ...jobAt(context, { site, job, isOperator }), name, job, site, detail }
+  return { ...remoteJob(context, { site, job, isOperator }), name, job, site, detail }
 }
 
-/** The answer, or the refusal of a job that the node does not know. Throws any other refusal. */
-async function unlessUnknown<T>(answer: Promise<T>): Promise<T | CommandFailure> {
+/**
+ * Returns the response, or the error if the daemon does not know the job. Throws any other error.
+ */
+async function unlessUnknown<T>(response: Promise<T>): Promise<T | CommandFailure> {
   try {
-    return await answer
+    return await response
   } catch (error) {
     if (error instanceof CommandFailure && error.code === 'not_found') return error
     throw error
@@ -97,13 +99,14 @@ async function located(context: Context, id: string, here: CommandFailure): Prom
   try {
     return await valueOf<Located>(context, { site: '', verb: 'locate', job: id })
   } catch (error) {
-    // There is no other site, or none knows the job. The node's own refusal says more.
+    // If there is no other site or none knows the job, the local daemon's error is more
+    // informative.
     const isUnknown = error instanceof CommandFailure && error.exitCode === exitCodes.failed
     throw isUnknown && error.code !== 'not_found' ? error : here
   }
 }
 
-interface Question {
+interface HomeRequest {
   readonly site: string
   readonly verb: JobRequest['verb']
   readonly job: string
@@ -113,71 +116,74 @@ interface Question {
   readonly isOperator?: boolean
 }
 
-/** Signs and asks; throws the refusal. */
-async function ask(context: Context, question: Question): Promise<AskResponse> {
+/** Signs and sends a request. Throws if it is rejected. */
+async function sendSigned(context: Context, request: HomeRequest): Promise<AskResponse> {
   const client = context.client()
   const { name: user, signer } = openUser(context.terminal)
   const { site: via } = await client.get<NodeInfo>('/v1/info')
-  const home = question.site === '' && question.verb !== 'locate' ? via : question.site
+  const home = request.site === '' && request.verb !== 'locate' ? via : request.site
   const note = signRequest(
     {
-      verb: question.verb,
-      job: question.job,
+      verb: request.verb,
+      job: request.job,
       user,
       key: toHex(signer.key.publicKey),
       home,
       via: via as SiteName,
       at: context.terminal.nowEpochMs(),
-      nonce: question.nonce ?? freshNonce(),
-      ...question.wish,
-      ...(question.isOperator && { operator: 1 }),
+      nonce: request.nonce ?? freshNonce(),
+      ...request.wish,
+      ...(request.isOperator && { operator: 1 }),
     },
     signer,
   )
-  const body: AskBody = { site: home, note, args: question.args ?? {} }
+  const body: AskBody = { site: home, note, args: request.args ?? {} }
   return client.post<AskResponse>('/v1/ask', body)
 }
 
-export async function valueOf<T>(context: Context, question: Question): Promise<T> {
-  const answer = await ask(context, question)
-  if (answer.kind !== 'value') throw malformed(question.site)
-  return answer.value as T
+export async function valueOf<T>(context: Context, request: HomeRequest): Promise<T> {
+  const response = await sendSigned(context, request)
+  if (response.kind !== 'value') throw malformed(request.site)
+  return response.value as T
 }
 
 function malformed(site: string): CommandFailure {
-  return failure('malformed', `${site} gave an answer that does not fit; is it another version?`)
+  return failure(
+    'malformed',
+    `unexpected response from ${site}; it may be running a different version`,
+  )
 }
 
-/** Asks the home of a job to change it. A repeated request with the same nonce does nothing. */
+/** Sends a control request to the job's home. Repeating it with the same nonce has no effect. */
 export async function askVerb(
   context: Context,
   home: Pick<JobHome, 'job' | 'site'>,
-  constraint: Constraint & {
+  params: Constraint & {
     readonly verb: JobRequest['verb']
     readonly nonce: string
     readonly isOperator: boolean
   },
 ): Promise<VerbResponse> {
-  const { verb, nonce, isOperator, ...rest } = constraint
+  const { verb, nonce, isOperator, ...rest } = params
   const { job, site } = home
   return valueOf<VerbResponse>(context, { site, verb, job, nonce, isOperator, wish: rest })
 }
 
-/** Of a task that runs: its files, or a process beside it. */
+/** Sends a request to a running task, to read its files or run a process in its environment. */
 export async function askTask<T>(
   context: Context,
   home: Pick<JobHome, 'job' | 'site'>,
-  question: { readonly verb: 'peek' | 'exec'; readonly wish?: Constraint; readonly args: AskArgs },
+  request: { readonly verb: 'peek' | 'exec'; readonly wish?: Constraint; readonly args: AskArgs },
 ): Promise<T> {
-  return valueOf<T>(context, { site: home.site, job: home.job, ...question })
+  return valueOf<T>(context, { site: home.site, job: home.job, ...request })
 }
 
-/** The jobs of this user whose home is another site. */
+/** Lists the user's jobs at a remote home. */
 export function jobsAt<T>(context: Context, site: string, args: AskArgs): Promise<T> {
   return valueOf<T>(context, { site, verb: 'list', job: '', args })
 }
 
-/** A job of this node. `id` may be a prefix. */
+/** Returns a reader for a local job. `id` may be a prefix. */
 export function jobHere(client: Client, id: string): JobReader {
   const path = `/v1/jobs/${id}`
   return {
@@ -191,39 +197,44 @@ export function jobHere(client: Client, id: string): JobReader {
   }
 }
 
-/** A job of another site. */
-function jobAt(
+/** Returns a reader for a job with a remote home. */
+function remoteJob(
   context: Context,
   at: { readonly site: string; readonly job: string; readonly isOperator: boolean },
 ): JobReader {
-  const look = <T>(verb: 'status' | 'why' | 'fetch', more: Partial<Question> = {}): Promise<T> =>
-    valueOf<T>(context, { ...at, verb, ...more })
+  const query = <T>(
+    verb: 'status' | 'why' | 'fetch',
+    more: Partial<HomeRequest> = {},
+  ): Promise<T> => valueOf<T>(context, { ...at, verb, ...more })
   return {
-    status: (tasks) => look('status', tasks === undefined ? {} : { wish: { tasks } }),
-    why: () => look('why'),
-    results: (directories) => look('fetch', directories ? { args: { directories: 1 } } : {}),
+    status: (tasks) => query('status', tasks === undefined ? {} : { wish: { tasks } }),
+    why: () => query('why'),
+    results: (directories) => query('fetch', directories ? { args: { directories: 1 } } : {}),
     resultFile: (path, signal) =>
-      piecesOf(context, { ...at, verb: 'fetch', args: { path } }, { follow: true, signal }),
+      chunksOf(context, { ...at, verb: 'fetch', args: { path } }, { follow: true, signal }),
     log: ({ task, stream, follow }, signal) =>
-      piecesOf(context, { ...at, verb: 'logs', args: { task, stream } }, { follow, signal }),
+      chunksOf(context, { ...at, verb: 'logs', args: { task, stream } }, { follow, signal }),
   }
 }
 
-/** `follow`: goes on after an answer without bytes, until the home says that it was the last. */
-async function* piecesOf(
+/**
+ * Reads data in chunks. With `follow`, it polls after an empty response until the home reports the
+ * end.
+ */
+async function* chunksOf(
   context: Context,
-  question: Question,
+  request: HomeRequest,
   { follow, signal }: { readonly follow: boolean; readonly signal: AbortSignal | undefined },
 ): AsyncIterable<Uint8Array> {
   let offset = 0
   for (;;) {
     signal?.throwIfAborted()
-    const answer = await ask(context, { ...question, args: { ...question.args, offset } })
-    const bytes = answer.kind === 'bytes' ? fromBase64(answer.bytes) : undefined
-    if (answer.kind !== 'bytes' || !bytes) throw malformed(question.site)
+    const response = await sendSigned(context, { ...request, args: { ...request.args, offset } })
+    const bytes = response.kind === 'bytes' ? fromBase64(response.bytes) : undefined
+    if (response.kind !== 'bytes' || !bytes) throw malformed(request.site)
     offset += bytes.length
     if (bytes.length > 0) yield bytes
-    if (answer.end || (bytes.length === 0 && !follow)) return
+    if (response.end || (bytes.length === 0 && !follow)) return
     if (bytes.length === 0) await context.terminal.sleep(followMs, signal)
   }
 }

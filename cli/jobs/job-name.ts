@@ -1,5 +1,5 @@
-// Reads the name of a job on the command line: its whole id, or enough of the first digits; perhaps
-// with tasks in brackets, and with its home after an @: `3f2a[3-5]@b.example`.
+// Parses a job argument: an id or id prefix, optionally followed by task indices in brackets and by
+// the home site, as in `3f2a[3-5]@b.example`.
 
 import { jobOfDecimal } from '../../protocol/base/decimal-id.ts'
 import { limits } from '../../protocol/base/limits.ts'
@@ -8,41 +8,43 @@ import { usageFailure } from '../base/failure.ts'
 
 export interface JobName {
   readonly id: string
-  /** Canonical ranges; undefined: all of them. */
+  /** Canonical ranges, or undefined for all tasks. */
   readonly tasks: string | undefined
-  /** Undefined: this node, or any site. */
+  /** Undefined if the home is not specified; the local site is then searched first. */
   readonly site: string | undefined
 }
 
-/** Returns the argument if it can be an id. The node decides whether it names one job. */
-export function jobArgument(word: string | undefined): string {
-  if (word !== undefined && /^[0-9a-f]{4,12}$/.test(word)) return word
-  // The batch commands print ids in base ten. Shorter ones cannot be told from hexadecimal digits.
-  const decimal = /^[0-9]{13,15}$/.test(word ?? '') ? jobOfDecimal(word!) : undefined
+/**
+ * Validates the syntax of a job id or prefix. The daemon checks that it identifies exactly one job.
+ */
+export function jobArgument(arg: string | undefined): string {
+  if (arg !== undefined && /^[0-9a-f]{4,12}$/.test(arg)) return arg
+  // The batch commands print decimal ids. Shorter ones are indistinguishable from hexadecimal.
+  const decimal = /^[0-9]{13,15}$/.test(arg ?? '') ? jobOfDecimal(arg!) : undefined
   if (decimal) return decimal
-  const got = word === undefined || word === '' ? 'none' : `'${word}'`
+  const got = arg === undefined || arg === '' ? 'none' : `'${arg}'`
   throw usageFailure(
-    `expected a job's id (12 hexadecimal digits, or at least its first 4), got ${got}. ` +
-      "'gridnode status' lists the jobs.",
+    `expected a job id (12 hexadecimal digits, or at least the first 4), got ${got}. Run ` +
+      "'gridnode status' to list jobs.",
   )
 }
 
-export function jobName(word: string | undefined): JobName {
-  const match = /^([^[\]@]*)(?:\[([^[\]@]*)\])?(?:@([a-z0-9.-]{1,253}))?$/.exec(word ?? '')
-  const id = jobArgument(match?.[1] ?? word)
+export function jobName(arg: string | undefined): JobName {
+  const match = /^([^[\]@]*)(?:\[([^[\]@]*)\])?(?:@([a-z0-9.-]{1,253}))?$/.exec(arg ?? '')
+  const id = jobArgument(match?.[1] ?? arg)
   const tasks = match?.[2] === undefined ? undefined : taskArgument(match[2])
   return { id, tasks, site: match?.[3] }
 }
 
-/** Reads `3`, `3-5` or `1,7-9`, in any order. */
-function taskArgument(word: string): string {
+/** Parses `3`, `3-5` or `1,7-9`, in any order. */
+function taskArgument(arg: string): string {
   let all: Ranges = []
-  for (const part of word.split(',')) {
+  for (const part of arg.split(',')) {
     const match = /^([0-9]{1,9})(?:-([0-9]{1,9}))?$/.exec(part)
     const first = Number(match?.[1])
     const last = Number(match?.[2] ?? match?.[1])
     if (!match || last < first || last > limits.taskNumberMax) {
-      throw usageFailure(`expected numbers of tasks such as 3 or 3-5,9, got '${word}'`)
+      throw usageFailure(`expected task indices such as 3 or 3-5,9, got '${arg}'`)
     }
     all = addRanges(all, [[first, last]])
   }

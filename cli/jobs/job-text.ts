@@ -1,4 +1,4 @@
-// Sentences about jobs that several commands print. Returns text only.
+// Formats the job descriptions that several commands share.
 
 import type { GivenBackRow, JobDetail, JobSummary, TaskCounts } from '../../node/http/api/jobs.ts'
 import { isCountsNote } from '../../protocol/rules/jobs/legacy-reasons.ts'
@@ -6,7 +6,9 @@ import { wrap, type Context } from '../base/command.ts'
 import { age, credits, inLocalTime, plural, printable, type Style } from '../base/output.ts'
 import { failuresText } from './failure-text.ts'
 
-/** `3 of 16 done, 5 running, 8 queued`. States without tasks are left out. */
+/**
+ * Formats task counts, such as `3 of 16 tasks done, 5 running`. States without tasks are omitted.
+ */
 export function tasksText(tasks: TaskCounts): string {
   const parts = [`${tasks.done} of ${plural(tasks.total, 'task')} done`]
   const others = ['failed', 'cancelled', 'returning', 'running', 'queued', 'waiting'] as const
@@ -44,24 +46,24 @@ export function endedText(summary: JobSummary, style: Style): string {
   )
 }
 
-const givenBackShown = 5
+const returnedShown = 5
 
-/** Why sites gave tasks back, the newest last. Ends with a newline, or is empty. */
+/** Lists why sites returned tasks, newest last. The result ends in a newline or is empty. */
 export function givenBackText(context: Context, rows: readonly GivenBackRow[] = []): string {
   const width = Math.min(context.terminal.out.columns(), 100)
   const now = context.terminal.nowEpochMs()
   return rows
     .filter(({ words }) => words !== '')
-    .slice(-givenBackShown)
+    .slice(-returnedShown)
     .flatMap(({ site, epochMs, words }) => {
-      const text = printable(`given back by ${site}, ${age(epochMs, now)} ago: ${words}`)
+      const text = printable(`returned by ${site}, ${age(epochMs, now)} ago: ${words}`)
       const [first = '', ...more] = wrap(text, width - 4)
       return [`  ${first}\n`, ...more.map((line) => `    ${line}\n`)]
     })
     .join('')
 }
 
-/** Why a job did not end well. Ends with a newline, or is empty. */
+/** Explains why a job did not succeed. The result ends in a newline or is empty. */
 export function failedTasksText(context: Context, detail: JobDetail): string {
   const columns = context.terminal.err.columns()
   const failures = failuresText(context, detail, columns)
@@ -72,7 +74,7 @@ export function failedTasksText(context: Context, detail: JobDetail): string {
     .join('')
 }
 
-/** What to change if no known site can run the job, as indented lines. */
+/** Returns indented lines that suggest what to change if no known site can run the job. */
 export function adviceLines(wait: JobSummary['wait'], width: number): string[] {
   const advice = wait?.obstacle?.advice
   return advice === undefined

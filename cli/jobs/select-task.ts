@@ -1,4 +1,4 @@
-// Finds the task that a command is about: the one that is named, or the only one.
+// Selects the task that a command applies to: the specified task, or the only candidate.
 
 import { usageFailure } from '../base/failure.ts'
 import type { JobHome } from './job-home.ts'
@@ -7,7 +7,7 @@ export function taskMeant({ name, detail }: JobHome, option: string | undefined)
   const text = option ?? name.tasks
   if (text !== undefined) {
     if (/^[0-9]{1,9}$/.test(text)) return Number(text)
-    throw usageFailure(`--task: expected a task's number, got '${text}'`)
+    throw usageFailure(`--task: expected a task index, got '${text}'`)
   }
   const running = detail.taskRows.filter(({ state }) => state === 'running')
   if (detail.tasks.total === 1 || running.length === 1) return running[0]?.task ?? 0
@@ -16,7 +16,7 @@ export function taskMeant({ name, detail }: JobHome, option: string | undefined)
     .map(({ task }) => task)
     .join(', ')
   throw usageFailure(
-    `job ${detail.job} has ${detail.tasks.total} tasks; say which with --task N` +
-      (running.length > 0 ? `; ${some} run now` : '; none runs now'),
+    `job ${detail.job} has ${detail.tasks.total} tasks; select one with --task N` +
+      (running.length > 0 ? `; running: ${some}` : '; none is running'),
   )
 }

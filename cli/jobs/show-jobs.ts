@@ -1,4 +1,4 @@
-// `gridnode status JOB...`: shows jobs in full.
+// `gridnode status JOB...`: shows the details of jobs.
 
 import {
   taskRowsMax,
@@ -42,8 +42,8 @@ export async function showJobs(
 ): Promise<number> {
   const { args, terminal, json } = context
   const details: JobDetail[] = []
-  for (const word of args.words) {
-    const home = await homeByIdOrName(context, word, userOf)
+  for (const jobArg of args.words) {
+    const home = await homeByIdOrName(context, jobArg, userOf)
     const { detail, name } = home
     details.push(name.tasks === undefined ? detail : await ofTasks(home, name.tasks))
   }
@@ -52,7 +52,7 @@ export async function showJobs(
   return exitCodes.done
 }
 
-/** The job with the rows and failures of these tasks only. */
+/** Returns the job with the rows and failures of the given tasks only. */
 async function ofTasks(home: JobHome, tasks: string): Promise<JobDetail> {
   const { failures: _, ...detail } = home.detail
   const taskRows = await taskRowsOf(home, home.detail, tasks)
@@ -65,18 +65,21 @@ function tasksRanges(rows: readonly TaskRow[]): string {
   return formatRanges(rangesOf(rows.map(({ task }) => task)))
 }
 
-/** `18:00, 3h20m left`: the owner's times, while the job is open. */
+/**
+ * Formats the deadline and start-by time. Unfinished jobs include the time left: `18:00, 3h20m
+ * left`.
+ */
 function timesOf({ deadlineEpochMs, startByEpochMs, endedEpochMs }: JobDetail, now: number) {
   const shown = (epochMs: number): string => {
     const clock = clockText(epochMs, now)
     if (endedEpochMs !== undefined) return clock
     return epochMs > now
       ? `${clock}, ${age(now, epochMs)} left`
-      : `${clock}, over for ${age(epochMs, now)}`
+      : `${clock}, passed ${age(epochMs, now)} ago`
   }
   return [
     ...(deadlineEpochMs === undefined ? [] : [shown(deadlineEpochMs)]),
-    ...(startByEpochMs === undefined ? [] : [`to start by ${shown(startByEpochMs)}`]),
+    ...(startByEpochMs === undefined ? [] : [`start by ${shown(startByEpochMs)}`]),
   ]
 }
 
@@ -85,7 +88,7 @@ function detailText(context: Context, detail: JobDetail): string {
   const now = terminal.nowEpochMs()
   const width = Math.min(terminal.out.columns(), 100)
   const lines = [
-    `job ${style.bold(detail.job)} ${printable(detail.name)}, of ${printable(detail.user)}: ` +
+    `job ${style.bold(detail.job)} ${printable(detail.name)}, user ${printable(detail.user)}: ` +
       paintState(detail.state, style),
   ]
   if (!isCountsNote(detail)) {
@@ -100,26 +103,26 @@ function detailText(context: Context, detail: JobDetail): string {
   }
   fact('tasks', tasksText(detail.tasks))
   fact(
-    'each',
+    'per task',
     `${plural(detail.cores, 'core')}, ${formatBytes(detail.memoryMib * 2 ** 20)}, ` +
       `at most ${formatDuration(detail.walltimeSeconds)}`,
   )
   const ended =
     detail.endedEpochMs === undefined
       ? `, ${age(detail.submittedEpochMs, now)} ago`
-      : `, ended after ${age(detail.submittedEpochMs, detail.endedEpochMs)}`
+      : `, finished after ${age(detail.submittedEpochMs, detail.endedEpochMs)}`
   fact('submitted', `${instant(detail.submittedEpochMs)}${ended}`)
   if (detail.endsAboutEpochMs !== undefined) {
-    fact('done', `at this pace at about ${clockText(detail.endsAboutEpochMs, now)}`)
+    fact('done', `at about ${clockText(detail.endsAboutEpochMs, now)}, at the current rate`)
   }
   timesOf(detail, now).forEach((text) => fact('deadline', text))
-  if (detail.sitesMax) fact('sites', `no more than ${detail.sitesMax} at a time`)
-  if (detail.atMost) fact('at most', `${ceilingsText(detail.atMost)}, of each bid`)
+  if (detail.sitesMax) fact('sites', `at most ${detail.sitesMax} concurrently`)
+  if (detail.atMost) fact('max price', ceilingsText(detail.atMost))
   if (detail.refunded !== undefined) fact('refund', `${credits(detail.refunded)} cr`)
   fact(
-    'money',
-    `${credits(detail.spent)} cr spent, ${credits(detail.held)} cr held, ` +
-      `budget ${credits(detail.budget)} cr; ${detail.policy}`,
+    'cost',
+    `${credits(detail.spent)} cr spent, ${credits(detail.held)} cr reserved, budget ` +
+      `${credits(detail.budget)} cr; ${detail.policy}`,
   )
   if (detail.allowance) fact('allowance', allowanceText(detail.allowance, detail.user))
   if (detail.used !== undefined) fact('used', usedText(detail.used, detail.cores))
@@ -129,10 +132,11 @@ function detailText(context: Context, detail: JobDetail): string {
   if (detail.inputsBytes > 0) fact('inputs', formatBytes(detail.inputsBytes))
   if (detail.outputs.length > 0) fact('outputs', outputsText(detail.outputs))
   const restarts = Math.max(0, ...detail.taskRows.map((row) => row.restarts ?? 0))
-  if (restarts > 0) fact('requeued', `${plural(restarts, 'time')}, with the files of the last run`)
+  if (restarts > 0)
+    fact('requeued', `${plural(restarts, 'time')}, with the files of the previous run`)
   let text = `${lines.join('\n')}\n${givenBackText(context, detail.givenBack)}`
   text += unreturnedText(context, detail)
-  if (detail.asked !== undefined) text += `\n${askedText(context, detail.asked)}`
+  if (detail.asked !== undefined) text += `\n${requestsText(context, detail.asked)}`
   if (detail.contracts.length > 0) text += `\n${contractsText(context, detail.contracts)}`
   if (detail.taskRows.length > 0) text += `\n${taskRowsText(context, detail)}`
   const failures = failuresText(context, detail, width)
@@ -145,19 +149,19 @@ function usedText({ cpuMs, cpuMsMax, memoryBytesPeak }: UsedRow, cores: number):
       ? ''
       : ` (${Math.round((100 * cpuMs) / cpuMsMax)} % of ` +
         `${cores === 1 ? 'its core' : `its ${cores} cores`})`
-  const memory = memoryBytesPeak === 0 ? '' : `; ${formatBytes(memoryBytesPeak)} of memory at most`
-  return `${formatDuration(Math.round(cpuMs / 1_000))} of processor time${part}${memory}`
+  const memory = memoryBytesPeak === 0 ? '' : `; peak memory ${formatBytes(memoryBytesPeak)}`
+  return `${formatDuration(Math.round(cpuMs / 1_000))} of CPU time${part}${memory}`
 }
 
-const askedShown = 5
+const requestsShown = 5
 
-/** The newest requests about the job, and the answers of the sites. */
-function askedText(context: Context, asked: readonly AskedRow[]): string {
+/** Formats the most recent control requests for the job, with the responses of the sites. */
+function requestsText(context: Context, requests: readonly AskedRow[]): string {
   const width = Math.min(context.terminal.out.columns(), 100)
   const now = context.terminal.nowEpochMs()
   const lines: string[] = []
-  for (const { verb, tasks, epochMs, detail, operator, sites } of asked.slice(-askedShown)) {
-    const by = operator === undefined ? '' : ` by the operator ${operator}`
+  for (const { verb, tasks, epochMs, detail, operator, sites } of requests.slice(-requestsShown)) {
+    const by = operator === undefined ? '' : ` by operator ${operator}`
     const which = `${tasks === '' ? '' : ` [${tasks}]`}${by}`
     const [first = '', ...more] = wrap(
       printable(`${verb}${which}, ${age(epochMs, now)} ago: ${detail}`),
@@ -166,9 +170,9 @@ function askedText(context: Context, asked: readonly AskedRow[]): string {
     lines.push(`  ${first}`, ...more.map((line) => `    ${line}`))
     for (const site of sites) {
       if (site.state === 'done') continue
-      const text = site.state === 'sent' ? 'has not answered yet' : site.words
-      const words = printable(`${site.site}, tasks ${site.tasks}: ${text}`)
-      lines.push(...wrap(words, width - 4).map((line) => `    ${line}`))
+      const text = site.state === 'sent' ? 'no response yet' : site.words
+      const message = printable(`${site.site}, tasks ${site.tasks}: ${text}`)
+      lines.push(...wrap(message, width - 4).map((line) => `    ${line}`))
     }
   }
   return `${lines.join('\n')}\n`
@@ -183,7 +187,7 @@ function contractsText(context: Context, contracts: readonly ContractRow[]): str
       { title: 'STATE', paint: (text) => paintState(text, style), shrinkTo: 6 },
       { title: 'SLOTS', align: 'right' },
       { title: 'TASKS', align: 'right' },
-      { title: 'HELD', align: 'right' },
+      { title: 'RESERVED', align: 'right' },
       { title: 'CLAIMED', align: 'right' },
       { title: 'PAID', align: 'right' },
     ],
@@ -207,7 +211,7 @@ interface TaskGroup {
   readonly ran: string
 }
 
-/** Tasks with the same outcome share a line. Runs of different length do not. */
+/** Groups tasks with the same outcome and run time on one line. */
 function taskRowsText(context: Context, detail: JobDetail): string {
   const { style, terminal } = context
   const now = terminal.nowEpochMs()

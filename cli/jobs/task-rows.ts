@@ -1,5 +1,5 @@
-// Reads the tasks of a job that no longer wait. An answer of the node has a limited number of
-// tasks, so several may be needed.
+// Fetches the rows of a job's tasks that are no longer waiting. The daemon limits the number of
+// rows per response, so several requests may be needed.
 
 import {
   namedRowsMax,
@@ -18,7 +18,9 @@ import {
 import { failure } from '../base/failure.ts'
 import type { JobReader } from './job-home.ts'
 
-/** In order of their numbers. Throws if the job has none of `tasks`; undefined: all tasks. */
+/**
+ * Returns the rows of `tasks` (default: all) in index order. Throws if the job has none of them.
+ */
 export async function taskRowsOf(
   job: JobReader,
   detail: JobDetail,
@@ -28,7 +30,7 @@ export async function taskRowsOf(
   let left: Ranges = tasks === undefined ? all : commonRanges(all, rangesIn(tasks))
   if (left.length === 0) {
     const has = detail.taskNumbers.slice(0, 80)
-    throw failure('not_found', `job ${detail.job} has no task ${tasks}, only ${has}`)
+    throw failure('not_found', `job ${detail.job} has no task ${tasks}; its tasks are ${has}`)
   }
   if (tasks === undefined && detail.tasks.total <= taskRowsMax) return detail.taskRows
   const rows: TaskRow[] = []

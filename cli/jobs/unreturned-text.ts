@@ -5,7 +5,7 @@ import { unreturnedWarnings } from '../../protocol/rules/jobs/unreturned-text.ts
 import { wrap, type Context } from '../base/command.ts'
 import { printable } from '../base/output.ts'
 
-/** Ends with a newline, or is empty. */
+/** Returns text that ends in a newline, or '' if there are no such files. */
 export function unreturnedText({ terminal }: Context, detail: JobDetail): string {
   const width = Math.min(terminal.err.columns(), 100) - 4
   return unreturnedWarnings(detail)

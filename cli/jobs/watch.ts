@@ -1,5 +1,5 @@
-// Shows what happens to a job for `--wait`: one plain line for each event, or one live line on a
-// terminal. Ctrl-C ends only the watching, not the job. If the node restarts, it is waited for.
+// Shows the progress of a job for `--wait`: one line per event, plus a status line on a terminal.
+// Ctrl-C stops watching without cancelling the job. The command reconnects if the daemon restarts.
 
 import type { JobDetail, JobEvent, JobSummary } from '../../node/http/api/jobs.ts'
 import { formatBytes, formatDuration } from '../../protocol/base/units.ts'
@@ -18,23 +18,23 @@ import { bidText } from './why-text.ts'
 export interface Watch {
   readonly job: string
   readonly fetchInto: string | undefined
-  /** With --json: whether the first line has the submission. */
+  /** With --json, whether to print the submission as the first line. */
   readonly announce: boolean
   readonly quiet: boolean
 }
 
-const returnSecondsMax = 300
+const reconnectSecondsMax = 300
 const retryEveryMs = 1_000
-/** The pause between plain lines about the same state. */
-const newsEveryMs = 2_000
+/** Minimum interval between two lines about the same state. */
+const progressIntervalMs = 2_000
 
-/** Returns the job's exit code. */
+/** Watches a job until it finishes, and returns its exit code. */
 export async function watchJob(context: Context, watch: Watch): Promise<number> {
   const { terminal, json } = context
   const interrupted = new AbortController()
   const undo = terminal.onInterrupt(() => interrupted.abort(new Error('interrupted')))
   const line = liveLine(terminal.err, () => terminal.nowEpochMs())
-  const showing: Showing = {
+  const display: Display = {
     watch,
     line,
     said: new Map(),
@@ -48,8 +48,8 @@ export async function watchJob(context: Context, watch: Watch): Promise<number> 
     await terminal.out.write(`${JSON.stringify({ kind: 'submitted', job: watch.job })}\n`)
   }
   try {
-    void keepTime(context, showing, stopped.signal)
-    const summary = await follow(context, showing, interrupted.signal)
+    void updateClock(context, display, stopped.signal)
+    const summary = await follow(context, display, interrupted.signal)
     stopped.abort()
     line.clear()
     undo()
@@ -58,11 +58,11 @@ export async function watchJob(context: Context, watch: Watch): Promise<number> 
     line.clear()
     if (!interrupted.signal.aborted) throw error
     await terminal.err.write(
-      `${terminal.err.tty ? '\n' : ''}job ${watch.job} keeps running. Next:\n` +
-        `  ${context.suggest('status', watch.job)}   its state\n` +
-        `  ${context.suggest('logs', watch.job)}     its output\n` +
-        `  ${context.suggest('fetch', watch.job)}    its results, when it is done\n` +
-        `  ${context.suggest('cancel', watch.job)}   end it\n`,
+      `${terminal.err.tty ? '\n' : ''}job ${watch.job} keeps running. Next:\n  ` +
+        `${context.suggest('status', watch.job)}   show its state\n  ` +
+        `${context.suggest('logs', watch.job)}     print its output\n  ` +
+        `${context.suggest('fetch', watch.job)}    download its results\n  ` +
+        `${context.suggest('cancel', watch.job)}   cancel it\n`,
     )
     return exitCodes.interrupted
   } finally {
@@ -71,59 +71,59 @@ export async function watchJob(context: Context, watch: Watch): Promise<number> 
   }
 }
 
-interface Showing {
+interface Display {
   readonly watch: Watch
   readonly line: LiveLine
-  /** The last text about each subject, so that nothing is printed twice. */
+  /** The last text printed for each subject, to suppress duplicates. */
   readonly said: Map<string, string>
   readonly startedEpochMs: number
-  /** The live line without its time; undefined until the first state is known. */
+  /** The status line without the elapsed time; undefined until the first state is received. */
   status: string | undefined
   saidState: string
   saidStateEpochMs: number
 }
 
-/** The time in the live line goes on when nothing happens. */
-async function keepTime(context: Context, showing: Showing, signal: AbortSignal): Promise<void> {
+/** Updates the elapsed time in the status line between events. */
+async function updateClock(context: Context, display: Display, signal: AbortSignal): Promise<void> {
   const { terminal, json } = context
-  if (!terminal.err.tty || json || showing.watch.quiet) return
+  if (!terminal.err.tty || json || display.watch.quiet) return
   try {
     for (;;) {
       await terminal.sleep(1_000, signal)
-      showStatus(context, showing)
+      showStatus(context, display)
     }
   } catch {
-    // The watching has ended.
+    // The watch has stopped.
   }
 }
 
-function showStatus({ terminal }: Context, showing: Showing): void {
-  if (showing.status === undefined) return
-  const time = formatDuration(elapsedSeconds(terminal, showing))
-  showing.line.show(`${showing.status}, ${time}`, true)
+function showStatus({ terminal }: Context, display: Display): void {
+  if (display.status === undefined) return
+  const time = formatDuration(elapsedSeconds(terminal, display))
+  display.line.show(`${display.status}, ${time}`, true)
 }
 
-function elapsedSeconds(terminal: Terminal, { startedEpochMs }: Showing): number {
+function elapsedSeconds(terminal: Terminal, { startedEpochMs }: Display): number {
   return Math.max(0, Math.floor((terminal.nowEpochMs() - startedEpochMs) / 1_000))
 }
 
-/** Reads events until the last one, also over restarts of the node. */
+/** Reads events until the job finishes, reconnecting if the daemon restarts. */
 async function follow(
   context: Context,
-  showing: Showing,
+  display: Display,
   signal: AbortSignal,
 ): Promise<JobSummary> {
   const { terminal, json } = context
-  const { watch, line } = showing
+  const { watch, line } = display
   let lostEpochMs: number | undefined
   for (;;) {
-    let loss: unknown = new Error(`the node does not say how job ${watch.job} ended`)
+    let loss: unknown = new Error(`the daemon did not report the final state of job ${watch.job}`)
     try {
       const events = context.client().lines<JobEvent>(`/v1/jobs/${watch.job}/events`, {}, signal)
       for await (const event of events) {
         lostEpochMs = undefined
         if (json) await terminal.out.write(`${JSON.stringify(event)}\n`)
-        else if (!watch.quiet) await showEvent(context, event, showing)
+        else if (!watch.quiet) await showEvent(context, event, display)
         if (event.kind === 'end') return event.summary
       }
     } catch (error) {
@@ -132,10 +132,10 @@ async function follow(
     }
     const now = terminal.nowEpochMs()
     if (lostEpochMs === undefined && !json && !watch.quiet) {
-      line.print('the node is gone; waiting for it to come back (the job is kept)')
+      line.print('lost the connection to the daemon; retrying (the job is not affected)')
     }
     lostEpochMs ??= now
-    if (now - lostEpochMs > returnSecondsMax * 1_000) throw loss
+    if (now - lostEpochMs > reconnectSecondsMax * 1_000) throw loss
     await terminal.sleep(retryEveryMs, signal)
   }
 }
@@ -144,35 +144,36 @@ function isLoss(error: unknown): boolean {
   return error instanceof CommandFailure && error.exitCode === exitCodes.unreachable
 }
 
-async function showEvent(context: Context, event: JobEvent, showing: Showing): Promise<void> {
+async function showEvent(context: Context, event: JobEvent, display: Display): Promise<void> {
   const { terminal } = context
-  const { line, watch } = showing
-  const say = (subject: string, text: string): void => printOnce(terminal, showing, subject, text)
-  // An array has thousands of both. The state shows its progress.
-  const sayFirst = (subject: string, text: string): void => {
-    if (!showing.said.has(subject)) say(subject, text)
+  const { line, watch } = display
+  const print = (subject: string, text: string): void => printOnce(terminal, display, subject, text)
+  // An array has thousands of awards and transfers, so only the first per site is printed.
+  const printFirst = (subject: string, text: string): void => {
+    if (!display.said.has(subject)) print(subject, text)
   }
   switch (event.kind) {
     case 'state': {
       const { state, tasks, spent } = event.summary
-      printState(terminal, showing, event.summary)
+      printState(terminal, display, event.summary)
       const running = tasks.running > 0 ? `, ${tasks.running} running` : ''
-      showing.status =
+      display.status =
         `${bar(tasks.done, tasks.total, 22)} ${state}, ` +
         `${tasks.done}/${tasks.total} done${running}, ${credits(spent)} cr`
-      return showStatus(context, showing)
+      return showStatus(context, display)
     }
     case 'award':
-      await printBids(context, watch.job, say)
-      return sayFirst(
+      await printBids(context, watch.job, print)
+      return printFirst(
         `award ${event.site}`,
         `awarded: ${taskNumbersText(event.tasks)} to ${event.site}`,
       )
     case 'transfer': {
-      const whole = event.bytesDone >= event.bytesTotal
-      const what = event.direction === 'in' ? `inputs to ${event.site}` : `results of ${event.site}`
-      if (!whole) return line.show(transferText(what, event.bytesDone, event.bytesTotal))
-      return sayFirst(
+      const isComplete = event.bytesDone >= event.bytesTotal
+      const what =
+        event.direction === 'in' ? `inputs to ${event.site}` : `results from ${event.site}`
+      if (!isComplete) return line.show(transferText(what, event.bytesDone, event.bytesTotal))
+      return printFirst(
         `${event.direction} ${event.site}`,
         `${what}: ${formatBytes(event.bytesTotal)}`,
       )
@@ -182,29 +183,29 @@ async function showEvent(context: Context, event: JobEvent, showing: Showing): P
   }
 }
 
-function printOnce(terminal: Terminal, showing: Showing, subject: string, text: string): void {
-  if (showing.said.get(subject) === text) return
-  showing.said.set(subject, text)
+function printOnce(terminal: Terminal, display: Display, subject: string, text: string): void {
+  if (display.said.get(subject) === text) return
+  display.said.set(subject, text)
   const now = terminal.nowEpochMs()
-  const time = formatDuration(elapsedSeconds(terminal, showing)).padStart(6)
+  const time = formatDuration(elapsedSeconds(terminal, display)).padStart(6)
   const lines = wrap(printable(inLocalTime(text, now)), terminal.err.columns() - 9)
-  showing.line.print(`${time}  ${lines.join(`\n${' '.repeat(10)}`)}`)
+  display.line.print(`${time}  ${lines.join(`\n${' '.repeat(10)}`)}`)
 }
 
 /**
- * A new state is printed at once. Progress within a state is printed now and then, but not beside a
- * live line.
+ * Prints a state change immediately. Progress within a state is rate-limited, and omitted while the
+ * status line shows it.
  */
-function printState(terminal: Terminal, showing: Showing, summary: JobSummary): void {
+function printState(terminal: Terminal, display: Display, summary: JobSummary): void {
   const { state, note, tasks } = summary
   const now = terminal.nowEpochMs()
-  if (state === showing.saidState) {
+  if (state === display.saidState) {
     const live = terminal.err.tty && state === 'active'
-    if (live || now - showing.saidStateEpochMs < newsEveryMs) return
+    if (live || now - display.saidStateEpochMs < progressIntervalMs) return
   }
-  showing.saidState = state
-  showing.saidStateEpochMs = now
-  printOnce(terminal, showing, 'state', `${state}, ${tasks.done}/${tasks.total} done: ${note}`)
+  display.saidState = state
+  display.saidStateEpochMs = now
+  printOnce(terminal, display, 'state', `${state}, ${tasks.done}/${tasks.total} done: ${note}`)
 }
 
 function taskNumbersText(tasks: string): string {
@@ -212,19 +213,19 @@ function taskNumbersText(tasks: string): string {
 }
 
 /**
- * Prints the bids and refusals behind an award, each once. Left out are rounds without an award,
- * which the job's note explains, and sites that the job itself excludes.
+ * Prints each bid and refusal that led to an award once. It omits rounds without an award, which
+ * the job's note explains, and sites that the job itself excludes.
  */
 async function printBids(
   context: Context,
   job: string,
-  say: (subject: string, text: string) => void,
+  print: (subject: string, text: string) => void,
 ): Promise<void> {
   const why = await jobHere(context.client(), job).why()
   for (const round of why.rounds) {
     if (!round.rows.some(({ awardedTasks }) => awardedTasks)) continue
     for (const row of round.rows) {
-      if (row.reason !== 'placement') say(`bid ${round.round} ${row.site}`, bidText(row))
+      if (row.reason !== 'placement') print(`bid ${round.round} ${row.site}`, bidText(row))
     }
   }
 }
@@ -288,7 +289,10 @@ function withoutLogTails(detail: JobDetail): JobDetail {
   return { ...detail, ...(failures && { failures }) }
 }
 
-/** The exit code of the first failed task that has one, so that scripts can tell failures apart. */
+/**
+ * Returns the exit code of the first failed task that has one, so that scripts can distinguish
+ * failures.
+ */
 function exitCodeOf(detail: JobDetail): number {
   if (detail.state === 'done') return exitCodes.done
   const failed = detail.taskRows

@@ -1,4 +1,4 @@
-// What each reason of `gridnode why` means, for `gridnode help reasons`.
+// Describes the reason codes of `gridnode why`, for `gridnode help reasons`.
 
 import type { LeftOutReason } from '../../protocol/machine/model/home-records.ts'
 import type { UnfitReason } from '../../protocol/rules/market/announce.ts'
@@ -7,38 +7,40 @@ import type { BidRefusalReason } from '../../protocol/rules/market/bid.ts'
 type Reason = UnfitReason | BidRefusalReason | LeftOutReason | 'withdrew'
 
 const reasons: Readonly<Record<Reason, string>> = {
-  placement: '--place, --sites or your gridnode move rules the site out',
-  requirements: 'the expression is not true there',
-  cores: 'more cores than a task can have there',
-  memory: 'more memory than a task can have there',
-  walltime: 'a longer run than a task can have there',
-  nodes: 'more nodes than there are',
-  gpus: 'more graphics processors than there are',
-  licences: 'more licences than there are',
-  ability: 'the site cannot do what the job asks for',
-  budget: 'what is left of the budget, or of the allowance, does not cover one task',
-  credit: 'your site may not owe that site more: ask your administrator',
-  account: 'your jobs may not go there: ask your administrator',
-  busy: 'neither a free slot nor room to wait, or its program for prices says no',
-  spool: 'the inputs do not fit',
-  draining: 'the site takes no new work',
-  unreachable: 'the site does not answer now',
-  scheduler_unknown: 'its scheduler does not answer now',
-  too_many_bids: 'the site is in too many auctions at once',
-  not_shortlisted: 'enough more promising sites were asked',
-  gave_back: 'the site gave tasks of this job back; others are asked first',
-  frozen: 'there is proof that the site lied (gridnode evidence)',
-  too_late: 'by its bid a task would not make --deadline or --start-by',
-  too_dear: 'it asks more than --at-most',
-  too_many_sites: 'the job is at as many sites as --sites-max allows',
-  withdrew: 'the site won, and then declined or did not answer',
+  placement: 'excluded by --place, --sites or gridnode move',
+  requirements: 'the site does not satisfy the --require expression',
+  cores: "the task exceeds the site's core limit",
+  memory: "the task exceeds the site's memory limit",
+  walltime: "the task exceeds the site's walltime limit",
+  nodes: 'the site has too few nodes',
+  gpus: 'the site has too few GPUs',
+  licences: 'the site has too few licenses',
+  ability: 'the site lacks a feature that the job requires',
+  budget: 'the remaining budget or allowance does not cover one task',
+  credit: 'credit limit reached; contact your administrator',
+  account: 'your jobs are not allowed there; contact your administrator',
+  busy: 'slots and queue are full, or the pricing program declined',
+  spool: 'the site has too little spool space for the inputs',
+  draining: 'the site is not accepting new tasks',
+  unreachable: 'the site is not responding',
+  scheduler_unknown: "the site's scheduler is not responding",
+  too_many_bids: 'the site is in too many concurrent auctions',
+  not_shortlisted: 'enough better candidates were invited to bid',
+  gave_back: 'the site returned tasks of this job; others are preferred',
+  frozen: 'the site is proven to have misbehaved (gridnode evidence)',
+  too_late: 'according to the bid, --deadline or --start-by is missed',
+  too_dear: 'the bid exceeds --max-price',
+  too_many_sites: 'the job already uses as many sites as --max-sites allows',
+  withdrew: 'the site won, but then declined or did not respond',
 }
 
 export function reasonsHelp(): string {
-  const rows = Object.entries(reasons).map(([name, means]) => `  ${name.padEnd(19)}${means}\n`)
+  const rows = Object.entries(reasons).map(
+    ([name, description]) => `  ${name.padEnd(19)}${description}\n`,
+  )
   return `Why a site does not run a job\n
-'gridnode why JOB' says for each site that did not bid, or did not win:\n
+'gridnode why JOB' shows one of these for each site that did not bid or win:\n
 ${rows.join('')}
-A job that no site can take now waits, and is tried again.
+If no site can currently run a job, it remains pending and is retried.
 `
 }

@@ -1,4 +1,4 @@
-// Describes a site's answer in an auction in one line. Returns text only.
+// Formats a site's response to a call for bids as one line.
 
 import type { WhyRow } from '../../node/http/api/jobs.ts'
 import { formatDuration } from '../../protocol/base/units.ts'
@@ -7,18 +7,18 @@ import { credits, plural } from '../base/output.ts'
 const verdicts: Readonly<Record<WhyRow['verdict'], string>> = {
   bid: 'bids',
   refused: 'refuses',
-  unfit: 'does not fit',
-  silent: 'did not answer',
-  not_asked: 'was not asked',
-  late: 'answered too late',
+  unfit: 'is not eligible',
+  silent: 'did not respond',
+  not_asked: 'was not invited',
+  late: 'responded too late',
 }
 
-/** `b.example bids 8 slots, 0.01 cr a task, start now, done in 2m` */
+/** Formats a line such as `b.example bids 8 slots, 0.01 cr per task, start now, done in 2m`. */
 export function bidText(row: WhyRow): string {
   if (row.verdict !== 'bid') return `${row.site} ${verdicts[row.verdict]}${reasonText(row)}`
   const parts: string[] = []
   if (row.slots !== undefined) parts.push(plural(row.slots, 'slot'))
-  if (row.taskPrice !== undefined) parts.push(`${credits(row.taskPrice)} cr a task`)
+  if (row.taskPrice !== undefined) parts.push(`${credits(row.taskPrice)} cr per task`)
   if (row.startInSeconds !== undefined) parts.push(`start ${inSeconds(row.startInSeconds)}`)
   if (row.completionInSeconds !== undefined) {
     parts.push(`done ${inSeconds(row.completionInSeconds)}`)
@@ -35,6 +35,6 @@ function inSeconds(seconds: number): string {
 }
 
 export function reasonText(row: WhyRow): string {
-  const word = row.reason === undefined ? '' : ` (${row.reason})`
-  return `${word}${row.detail === undefined ? '' : `: ${row.detail}`}`
+  const code = row.reason === undefined ? '' : ` (${row.reason})`
+  return `${code}${row.detail === undefined ? '' : `: ${row.detail}`}`
 }
