@@ -1,5 +1,5 @@
-// Wishes beside a job: until when and where it may run. They are signed as a request that goes to
-// the home together with the job, and to nobody else.
+// Builds the constraints that accompany a job, such as its deadline and site limit. They are signed
+// as a separate request that is submitted with the job and is visible only to the home.
 
 import type { NodeInfo, SubmitResponse } from '../../node/http/api/jobs.ts'
 import { toHex } from '../../protocol/base/crypto.ts'
@@ -15,7 +15,7 @@ import { clockText, printable } from '../base/output.ts'
 import { freshNonce, type User } from '../base/user-key.ts'
 import { beginEpochMs } from './start-conditions.ts'
 
-/** Undefined when nothing is wished. Throws a usage failure for a time that is over. */
+/** Returns undefined if there are no constraints. Throws a usage failure for a time in the past. */
 export function constraintsOf(options: JobOptions, nowEpochMs: number): JobChange | undefined {
   const { deadline, startBy } = options
   const timeless = timelessConstraints(options)
@@ -28,7 +28,10 @@ export function constraintsOf(options: JobOptions, nowEpochMs: number): JobChang
   return Object.keys(change).length === 0 ? undefined : change
 }
 
-/** The times of the wishes in words that are the same in each run of one command; '': none. */
+/**
+ * Returns the time constraints in a form that is stable across runs of a command, or '' if there
+ * are none.
+ */
 export function typedTimes({ deadline, startBy }: JobOptions): string {
   if (!deadline && !startBy) return ''
   return [deadline, startBy].map((time) => (time ? beginText(time) : 'any time')).join(', ')
@@ -37,7 +40,7 @@ export function typedTimes({ deadline, startBy }: JobOptions): string {
 export function timeToCome(option: string, time: BeginOption, nowEpochMs: number): number {
   const at = beginEpochMs(time, nowEpochMs)!
   if (at > nowEpochMs) return at
-  throw usageFailure(`--${option}: ${clockText(at, nowEpochMs)} is over; expected a time to come`)
+  throw usageFailure(`--${option}: ${clockText(at, nowEpochMs)} is in the past`)
 }
 
 interface Posted {
@@ -45,38 +48,41 @@ interface Posted {
   readonly sid: Sid
   readonly user: User
   readonly wishes: JobChange | undefined
-  /** Prints no note about wishes that this site ignores. Warnings are printed regardless. */
+  /** Suppresses the note about options that this site ignores. Warnings are always printed. */
   readonly isSilent?: boolean
 }
 
-/** Submits a signed job with its wishes, and warns if no known site can run it. */
+/** Submits a signed job with its constraints, and warns if no known site can run it. */
 export async function postJob(context: Context, posted: Posted): Promise<SubmitResponse> {
-  const answer = await post(context, posted)
-  if (answer.obstacle) {
-    const { detail, advice } = answer.obstacle
+  const response = await post(context, posted)
+  if (response.obstacle) {
+    const { detail, advice } = response.obstacle
     await context.terminal.err.write(
       `gridnode: warning: no known site can run this job: it ${printable(detail)}\n` +
         `gridnode: it stays queued until one can; to run it now, ${printable(advice)}\n`,
     )
   }
-  return answer
+  return response
 }
 
 async function post(
   context: Context,
-  { note, sid, user, wishes, isSilent = false }: Posted,
+  { note, sid, user, wishes: constraints, isSilent = false }: Posted,
 ): Promise<SubmitResponse> {
   const client = context.client()
-  if (!wishes) return client.post<SubmitResponse>('/v1/jobs', note)
+  if (!constraints) return client.post<SubmitResponse>('/v1/jobs', note)
   const info = await client.get<NodeInfo>('/v1/info')
   const site = info.site as SiteName
-  const heeded = info.tellsOwners === true || !wishes.notify ? wishes : withoutMessages(wishes)
-  if (heeded !== wishes && !isSilent && (wishes.notify ?? []).length > 0) {
+  const supported =
+    info.tellsOwners === true || !constraints.notify
+      ? constraints
+      : withoutNotifications(constraints)
+  if (supported !== constraints && !isSilent && (constraints.notify ?? []).length > 0) {
     await context.terminal.err.write(
-      'note: this site sends no messages; gridnode status tells ' + 'the state\n',
+      'note: this site does not send notifications; use gridnode status to check the job\n',
     )
   }
-  if (Object.keys(heeded).length === 0) return client.post<SubmitResponse>('/v1/jobs', note)
+  if (Object.keys(supported).length === 0) return client.post<SubmitResponse>('/v1/jobs', note)
   const alter = signRequest(
     {
       verb: 'alter',
@@ -87,13 +93,13 @@ async function post(
       via: site,
       at: context.terminal.nowEpochMs(),
       nonce: freshNonce(),
-      change: heeded,
+      change: supported,
     },
     user.signer,
   )
   return client.post<SubmitResponse>('/v1/jobs', { job: note, alter })
 }
 
-function withoutMessages({ notify: _, notify_to: __, ...others }: JobChange): JobChange {
+function withoutNotifications({ notify: _, notify_to: __, ...others }: JobChange): JobChange {
   return others
 }

@@ -1,8 +1,9 @@
-// Finds the input files of a job, and hashes them chunk by chunk in bounded memory. upload.ts sends
-// them to the node. A file that changes in the meantime is an error.
+// Collects the input files of a job and hashes them in chunks, in bounded memory. upload.ts sends
+// them to the daemon. A file that changes in between is an error.
 //
-// Symbolic links on the command line are followed. Inside a directory, links to its own content
-// and to files of the system stay links. Others are refused, so that no file is sent by mistake.
+// Symbolic links named on the command line are followed. Within a directory, links to its own
+// contents and to system files are preserved. Other links are rejected, so that no file is sent by
+// mistake.
 
 import {
   closeSync,
@@ -52,7 +53,7 @@ export interface Snapshot {
   readonly sizeBytes: number
   readonly manifest: Manifest
   readonly files: number
-  /** The place of each distinct chunk, where it can be read again. */
+  /** The location from which each distinct chunk can be read again. */
   readonly chunks: ReadonlyMap<Hash, ChunkPlace>
 }
 
@@ -74,10 +75,10 @@ interface Found {
   readonly links: ManifestLink[]
 }
 
-/** Small files up to this sum stay in memory until they are sent, so that they are read once. */
-const keptBytesMax = 32 * 1024 * 1024
+/** Small files are cached in memory up to this total, so that they are read only once. */
+const cachedBytesMax = 32 * 1024 * 1024
 
-/** Reads all inputs once, and sends nothing yet. */
+/** Reads and hashes all inputs, without uploading them. */
 export async function takeSnapshot(
   inputs: readonly PlacedInput[],
   line: LiveLine,
@@ -94,7 +95,7 @@ export async function takeSnapshot(
   const total = found.files.reduce((sum, file) => sum + file.sizeBytes, 0)
   await checkSize?.(total)
   const files: ManifestFile[] = []
-  let [done, kept] = [0, 0]
+  let [done, cachedBytes] = [0, 0]
   const onBytes = (bytes: number): void => {
     done += bytes
     line.show(transferText('reading', Math.min(done, total), total))
@@ -102,9 +103,9 @@ export async function takeSnapshot(
   for (const file of found.files) {
     if (file.sizeBytes > bundledBytesMax) files.push(await hashFile(file, chunks, onBytes))
     else {
-      const isKept = kept + file.sizeBytes <= keptBytesMax
-      if (isKept) kept += file.sizeBytes
-      files.push(hashSmall(file, chunks, isKept))
+      const isCached = cachedBytes + file.sizeBytes <= cachedBytesMax
+      if (isCached) cachedBytes += file.sizeBytes
+      files.push(hashSmall(file, chunks, isCached))
       onBytes(file.sizeBytes)
     }
   }
@@ -112,7 +113,7 @@ export async function takeSnapshot(
   return packSnapshot({ ...found, files }, chunks)
 }
 
-/** The size of all inputs, without reading a file. */
+/** Returns the total size of the inputs without reading them. */
 export async function sizeOfInputs(inputs: readonly PlacedInput[]): Promise<number> {
   const found: Found = { files: [], directories: [], links: [] }
   for (const input of inputs) await findInput(input, found)
@@ -121,8 +122,8 @@ export async function sizeOfInputs(inputs: readonly PlacedInput[]): Promise<numb
 }
 
 /**
- * The manifest that the node needs, for files whose chunks are known. Adds the manifest's own
- * chunks to `chunks`.
+ * Builds the snapshot for files that have been hashed. Adds the chunks of the manifest itself to
+ * `chunks`.
  */
 export function packSnapshot(manifest: Manifest, chunks: Map<Hash, ChunkPlace>): Snapshot {
   const checked = manifestOf(manifest)
@@ -141,14 +142,17 @@ export function packSnapshot(manifest: Manifest, chunks: Map<Hash, ChunkPlace>):
   }
 }
 
-/** Whether a path of the job's directory is a file or a link of the tree, or has one below it. */
+/**
+ * Returns a predicate: whether a path in the job's directory is, or contains, an uploaded file or
+ * link.
+ */
 export function sentPaths({ files, directories, links = [] }: Manifest): (path: string) => boolean {
   const linked = new Set(links.map(({ path }) => path))
   const all = withDirectoriesAbove([...files.map(({ path }) => path), ...directories, ...linked])
   return (path) => all.has(path || '.') || isBelowLink(path, linked)
 }
 
-/** The path of an input in the job's directory; '' for the directory itself. */
+/** Returns the path of an input within the job's directory, or '' for the directory itself. */
 function nameOf(input: PlacedInput): string {
   if (input.name !== undefined) {
     const name = normalize(input.name).replace(/\/+$/, '')
@@ -159,7 +163,7 @@ function nameOf(input: PlacedInput): string {
   return isAbsolute(plain) || plain.startsWith('..') ? basename(plain) : plain
 }
 
-/** @throws when the command is a program of this directory that is not among the inputs */
+/** Throws if the command is a program in the current directory that is not among the inputs. */
 export async function requireProgram(
   program: string,
   cwd: string,
@@ -171,7 +175,7 @@ export async function requireProgram(
   if (names.some((name) => name === '' || name === path || path.startsWith(`${name}/`))) return
   if (!(await stat(resolve(cwd, path)).catch(() => undefined))?.isFile()) return
   throw usageFailure(
-    `${program} would stay here; bring it along: submit --in ${path} -- ${program}`,
+    `${program} is not among the inputs; to include it, use: submit --in ${path} -- ${program}`,
   )
 }
 
@@ -179,22 +183,19 @@ async function findInput(input: PlacedInput, found: Found): Promise<void> {
   const source = resolve(input.from, input.path)
   const status = statusOf(source, input.path)
   const name = nameOf(input)
-  const fault = name === '' ? undefined : pathFault(name)
-  if (fault || (name === '' && !status.isDirectory())) {
+  const problem = name === '' ? undefined : pathFault(name)
+  if (problem || (name === '' && !status.isDirectory())) {
     throw usageFailure(
-      `input ${input.path} cannot be called '${input.name ?? input.path}' in the job's directory ` +
-        `(it ${fault === undefined ? 'is a file' : faultTexts[fault]}); give it another name ` +
-        `with --in ${input.path}=NAME`,
+      `input ${input.path} cannot be named '${input.name ?? input.path}' in the job's ` +
+        `directory (it ${problem === undefined ? 'is a file' : faultTexts[problem]}); rename it with ` +
+        `--in ${input.path}=NAME`,
     )
   }
   if (status.isDirectory()) return findInDirectory(source, name, await realpath(source), found)
   addFile(source, name, status, found)
 }
 
-/**
- * Small files are read with blocking calls, because a thread for each would take many times as
- * long.
- */
+/** Uses synchronous calls, which are many times faster than the thread pool for small files. */
 function statusOf(source: string, shown: string): Stats {
   try {
     return statSync(source)
@@ -204,18 +205,18 @@ function statusOf(source: string, shown: string): Stats {
       const isLink = lstatSync(source, { throwIfNoEntry: false })?.isSymbolicLink() ?? false
       const target = isLink ? readlinkSync(source) : ''
       if (!isLink && source.includes('\uFFFD')) {
-        const what = `input ${source} has a name that is not in UTF-8, perhaps in Latin-1`
-        throw failure('bad_inputs', `${what}; rename it ('convmv' renames many)`)
+        const what = `the name of input ${source} is not valid UTF-8 (it may be Latin-1)`
+        throw failure('bad_inputs', `${what}; rename it, for example with 'convmv'`)
       }
       throw failure(
         'no_input',
         isLink
-          ? `${source} is a symbolic link to what is not there: ${target}`
-          : `there is no input ${shown}${shown === source ? '' : ` (${source})`}`,
+          ? `${source} is a broken symbolic link to ${target}`
+          : `input ${shown}${shown === source ? '' : ` (${source})`} not found`,
       )
     }
-    if (code === 'ELOOP') throw failure('no_input', `input ${source} is a loop of symbolic links`)
-    throw failure('no_input', `input ${shown} cannot be read: ${(cause as Error).message}`)
+    if (code === 'ELOOP') throw failure('no_input', `input ${source} is a symbolic link loop`)
+    throw failure('no_input', `cannot read input ${shown}: ${(cause as Error).message}`)
   }
 }
 
@@ -238,16 +239,16 @@ async function findInDirectory(
   }
 }
 
-/** Returns whether a copy of the linked file is sent too, for hosts that ignore links. */
+/** Adds a link. Returns whether to also send a copy of its target, for hosts that ignore links. */
 function addLink(source: string, path: string, root: string, found: Found): boolean {
-  // A link that leads nowhere is refused with its cause.
+  // Throws a descriptive error for a broken link.
   statusOf(source, source)
   const { place, kind, target, real } = readLink(source, root)
   if (place === 'outside') {
     throw failure(
       'bad_inputs',
-      `${source} is a symbolic link to something outside the input: ${real}. Remove it, put the ` +
-        'thing itself there, or name it with --in PATH=NAME.',
+      `${source} is a symbolic link that points outside the input: ${real}. Remove it, replace ` +
+        'it with its target, or add the target with --in PATH=NAME.',
     )
   }
   found.links.push({ path, target })
@@ -259,7 +260,10 @@ function addFile(source: string, path: string, status: Stats, found: Found): voi
     throw failure('bad_inputs', `input ${source} is neither a file nor a directory`)
   }
   if (found.files.length + found.directories.length >= limits.filesPerManifest) {
-    throw failure('bad_inputs', `more than ${limits.filesPerManifest} input files; pack them first`)
+    throw failure(
+      'bad_inputs',
+      `more than ${limits.filesPerManifest} input files; pack them into an archive first`,
+    )
   }
   const executable = (status.mode & 0o100) === 0 ? 0 : 1
   const modifiedEpochUs = epochUsOf(status.mtimeMs)
@@ -272,7 +276,7 @@ function checkUnique(found: Found): void {
     const other = sources.get(path)
     if (other !== undefined) {
       throw usageFailure(
-        `two inputs are called '${path}' in the job's directory: ${other} and ${source}; ` +
+        `two inputs have the name '${path}' in the job's directory: ${other} and ${source}; ` +
           'rename one with --in PATH=NAME',
       )
     }
@@ -282,8 +286,8 @@ function checkUnique(found: Found): void {
 
 function hashSmall(
   { source, ...file }: FoundFile,
-  places: Map<Hash, ChunkPlace>,
-  isKept: boolean,
+  locations: Map<Hash, ChunkPlace>,
+  isCached: boolean,
 ): ManifestFile {
   const { sizeBytes } = file
   const content = Buffer.alloc(sizeBytes)
@@ -299,10 +303,10 @@ function hashSmall(
   }
   if (sizeBytes === 0) return { ...file, chunks: [] }
   const hash = sha256Hex(content)
-  if (!places.has(hash)) {
-    places.set(
+  if (!locations.has(hash)) {
+    locations.set(
       hash,
-      isKept
+      isCached
         ? { kind: 'memory', content }
         : { kind: 'file', path: source, start: 0, bytes: sizeBytes },
     )
@@ -312,7 +316,7 @@ function hashSmall(
 
 async function hashFile(
   file: FoundFile,
-  places: Map<Hash, ChunkPlace>,
+  locations: Map<Hash, ChunkPlace>,
   onBytes: (bytes: number) => void,
 ): Promise<ManifestFile> {
   const handle = await open(file.source, 'r')
@@ -325,7 +329,8 @@ async function hashFile(
       const content = buffer.subarray(0, bytes)
       await readFully(handle, content, start, file.source)
       const hash = sha256Hex(content)
-      if (!places.has(hash)) places.set(hash, { kind: 'file', path: file.source, start, bytes })
+      if (!locations.has(hash))
+        locations.set(hash, { kind: 'file', path: file.source, start, bytes })
       chunks.push(hash)
       start += bytes
       onBytes(bytes)
@@ -352,5 +357,5 @@ export async function readFully(
 }
 
 export function changed(path: string): Error {
-  return failure('inputs_changed', `${path} changed while it was read; submit again`)
+  return failure('inputs_changed', `${path} changed while it was being read; submit the job again`)
 }

@@ -1,4 +1,4 @@
-// Reads the script or command of a job, with its own options and those of the command line, for
+// Reads a job's script or command and merges its directives with the command-line options, for
 // `submit`, `quote` and `explain`.
 
 import { basename, dirname, isAbsolute, resolve } from 'node:path'
@@ -38,12 +38,12 @@ export interface Work {
   readonly isUtf8: boolean
   readonly args: readonly string[]
   readonly fallbackName: string
-  /** The directory to which inputs named in the script are relative. */
+  /** Base directory of relative input paths in the script. */
   readonly scriptDirectory: string
   readonly directives: Directives
 }
 
-/** Thrown for the faults of a script. The caller adds the context. */
+/** Thrown if a script has invalid directives. The caller adds the context. */
 export class ScriptRefused extends Error {
   override name = 'ScriptRefused'
   readonly file: string
@@ -52,7 +52,7 @@ export class ScriptRefused extends Error {
   readonly understood: Directives | undefined
 
   constructor(file: string, script: string, { faults, understood }: DirectivesRefusal) {
-    super(`${file} has ${faults.length} faults`)
+    super(`${file} has ${faults.length} errors`)
     this.file = file
     this.script = script
     this.faults = faults
@@ -60,7 +60,7 @@ export class ScriptRefused extends Error {
   }
 }
 
-/** @throws ScriptRefused, and usage failures */
+/** @throws ScriptRefused, or a usage failure */
 export async function readWork(context: Context): Promise<Work> {
   const { args, terminal } = context
   const template = args.value('template')
@@ -70,7 +70,7 @@ export async function readWork(context: Context): Promise<Work> {
     const [command] = args.rest
     if (command === undefined) throw usageFailure('expected a command after --')
     if (template !== undefined) {
-      throw usageFailure('--template and a command after -- exclude each other')
+      throw usageFailure('--template and a command after -- are mutually exclusive')
     }
     return {
       script: '#!/bin/sh\nexec "$@"\n',
@@ -82,9 +82,7 @@ export async function readWork(context: Context): Promise<Work> {
     }
   }
   if (file === undefined) {
-    throw usageFailure(
-      "expected a script, or a command after --. 'gridnode help submit' shows both.",
-    )
+    throw usageFailure("expected a script, or a command after --. See 'gridnode help submit'.")
   }
   const fromStdin = file === '-'
   const { text: script, isUtf8 } = readScript(file, fromStdin ? 0 : resolve(terminal.cwd, file))
@@ -95,12 +93,12 @@ export async function readWork(context: Context): Promise<Work> {
       node,
     }),
   )
-  for (const [name, fault] of Object.entries(wrongAnswers(asksOf(script), args.given))) {
-    throw usageFailure(`${name}: ${fault}`)
+  for (const [name, error] of Object.entries(wrongAnswers(asksOf(script), args.given))) {
+    throw usageFailure(`${name}: ${error}`)
   }
   if (!directives.ok) throw new ScriptRefused(file, script, directives.refusal)
   const own = splitWords(directives.value.switches.scriptArguments ?? '', { comments: false })
-  if (!own) throw usageFailure(`${file}: -F: a quote is not closed`)
+  if (!own) throw usageFailure(`${file}: -F: unterminated quote`)
   return {
     script: withInterpreter(script, directives.value),
     isUtf8,
@@ -112,19 +110,19 @@ export async function readWork(context: Context): Promise<Work> {
   }
 }
 
-/** The first faults, for people. */
+/** Formats the first errors of a rejected script. */
 export function refusedText({ file, faults: all }: ScriptRefused): string {
-  const faults = all.slice(0, 20).map((fault) => `  ${describeFault(fault)}`)
+  const faults = all.slice(0, 20).map((error) => `  ${describeFault(error)}`)
   const more = all.length - faults.length
   if (more > 0) faults.push(`  and ${more} more`)
   return `${file} was not submitted:\n${faults.join('\n')}`
 }
 
-export function dialectNamed(word: string | undefined): Dialect | undefined {
-  if (word === undefined) return undefined
-  const dialect = dialects.find((one) => one === word)
+export function dialectNamed(name: string | undefined): Dialect | undefined {
+  if (name === undefined) return undefined
+  const dialect = dialects.find((one) => one === name)
   if (dialect) return dialect
-  throw usageFailure(`--dialect: expected one of ${dialects.join(', ')}, got '${word}'`)
+  throw usageFailure(`--dialect: expected one of ${dialects.join(', ')}, got '${name}'`)
 }
 
 function readScript(shown: string, source: string | number): ScriptText {
@@ -134,37 +132,38 @@ function readScript(shown: string, source: string | number): ScriptText {
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException
     if (code === 'ENOENT') {
-      throw usageFailure(`there is no script ${shown}; to run a command write: submit -- ${shown}`)
+      throw usageFailure(`script ${shown} not found; to run a command, use: submit -- ${shown}`)
     }
     if (code === 'EISDIR') throw usageFailure(`${shown} is a directory, expected a script`)
-    throw failure('no_script', `the script ${shown} cannot be read: ${message}`)
+    throw failure('no_script', `cannot read script ${shown}: ${message}`)
   }
   if ('tooLarge' in read) {
     throw usageFailure(
-      `the script ${shown} has ${read.tooLarge}, at most ` +
-        `${formatBytes(limits.scriptBytes)} are taken; bring data with --in`,
+      `script ${shown} is too large (${read.tooLarge}, limit ` +
+        `${formatBytes(limits.scriptBytes)}); pass data with --in`,
     )
   }
   const script = scriptText(read.bytes)
   if (script) return script
   throw usageFailure(
-    `${shown} is no text. To run a program: submit --in ${shown} -- ./${basename(shown)}`,
+    `${shown} is not a text file. To run a program, use: submit --in ${shown} -- ` +
+      `./${basename(shown)}`,
   )
 }
 
 /**
- * The path that a task sees as its directory; undefined: where its host puts it. A script that asks
- * for the directory it was submitted from finds its files there. Any other absolute path is shown
- * to the task under that name, if the host can do that.
+ * Returns the path under which a task sees its working directory, or undefined if the host chooses
+ * it. A script that requests the submission directory needs no mapping. Any other absolute path is
+ * mapped to the task's directory, if the host supports that.
  */
-export function directorySeen(asked: string | undefined, cwd: string): string | undefined {
-  if (asked === undefined) return undefined
-  const named = asked.replace(/^\$\{?PWD\}?/, cwd)
+export function directorySeen(requested: string | undefined, cwd: string): string | undefined {
+  if (requested === undefined) return undefined
+  const named = requested.replace(/^\$\{?PWD\}?/, cwd)
   if (resolve(cwd, named) === resolve(cwd)) return undefined
   if (isAbsolute(named)) return resolve(named)
   throw usageFailure(
-    `the working directory ${asked} is not honoured: a task starts in a ` +
-      'directory of its own; bring files with --in, and change the directory in the script',
+    `working directory ${requested} is not supported: each task starts in its own directory; ` +
+      'transfer files with --in, and change directory in the script',
   )
 }
 
@@ -188,10 +187,13 @@ function commandLineOptions(args: Arguments): JobOptions {
   return joinJobOptions(found)
 }
 
-/** Shown on each side of the fault in an expression. */
+/** Number of characters shown on each side of an error in an expression. */
 const excerptCharacters = 60
 
-/** Loaded only for a job with an expression. The node checks it again. */
+/**
+ * Validates --require and --rank, loading the compiler only if needed. The daemon validates them
+ * again.
+ */
 export async function checkExpressions({ requirements, rank }: JobOptions): Promise<void> {
   if (requirements === undefined && rank === undefined) return
   const language = await import('../../protocol/rules/jobs/requirements.ts')

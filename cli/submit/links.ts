@@ -6,19 +6,21 @@ import { linkDestination } from '../../protocol/rules/jobs/file-attributes.ts'
 import { isInside, statusOf, systemDirectories } from './path-warnings.ts'
 
 export interface FoundLink {
-  /** `inside` the directory that is sent, software of the `system`, or `outside` of both. */
+  /**
+   * Where the target is: `inside` the uploaded directory, in `system` software, or `outside` both.
+   */
   readonly place: 'inside' | 'system' | 'outside'
   readonly kind: 'file' | 'directory' | 'other' | 'missing'
-  /** The content of the link at the host. */
+  /** The link's target as it is created at the host. */
   readonly target: string
-  /** Where it leads here. */
+  /** The resolved path on this machine. */
   readonly real: string
 }
 
-/** What every host has in the same place. Its /etc would be silently different. */
+/** Paths that are equivalent on every host. /etc is excluded, because it would differ silently. */
 const systemSoftware = /^\/(bin|lib|lib32|lib64|libx32|sbin|usr|dev\/null)(\/|$)/
 
-/** @param root the directory that is sent, without links in its path */
+/** @param root the real path of the uploaded directory */
 export function readLink(link: string, root: string): FoundLink {
   const content = readlinkSync(link)
   const parent = realpathSync(dirname(link))
@@ -36,7 +38,8 @@ export function readLink(link: string, root: string): FoundLink {
     const target = next === undefined ? relative(parent, real) || '.' : content
     return { place: 'inside', kind, real, target }
   }
-  // /usr/bin/python3 is kept as it is, because the host may have another minor version.
+  // A target such as /usr/bin/python3 is not resolved, because the host may have another minor
+  // version.
   const isPortable = next !== undefined || systemDirectories.test(content)
   const place = systemSoftware.test(real) ? 'system' : 'outside'
   return { place, kind, real, target: isPortable ? content : real }

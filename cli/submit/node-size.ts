@@ -1,4 +1,4 @@
-// The size of a whole node for a job that is submitted here: that of most nodes of this site.
+// Determines the size of a whole node for jobs submitted at this site: its most common node size.
 
 import type { NodeInfo } from '../../node/http/api/jobs.ts'
 import type { Outcome } from '../../protocol/base/outcome.ts'
@@ -6,7 +6,9 @@ import type { DirectivesRefusal, NodeSize } from '../../protocol/scripts/directi
 import type { Context } from '../base/command.ts'
 import { CommandFailure } from '../base/failure.ts'
 
-/** Undefined when no node answers, or when it does not know its scheduler's nodes. */
+/**
+ * Returns undefined if the daemon is unreachable or has no information on the scheduler's nodes.
+ */
 async function nodeSizeHere(context: Context): Promise<NodeSize | undefined> {
   try {
     return (await context.client().get<NodeInfo>('/v1/info')).node
@@ -16,10 +18,7 @@ async function nodeSizeHere(context: Context): Promise<NodeSize | undefined> {
   }
 }
 
-/**
- * [SCRIPT-5] Reads the options again with the size of this site's nodes, if they ask for whole
- * nodes.
- */
+/** [SCRIPT-5] Parses the options again with this site's node size if they request whole nodes. */
 export async function withNodeSize<T>(
   context: Context,
   read: (node?: NodeSize) => Outcome<T, DirectivesRefusal>,

@@ -1,6 +1,6 @@
-// Warns at submission about files that a script needs or writes and that do not travel with its
-// job. It reads the script, and the helper scripts in the job's directory that the script names.
-// The check is a heuristic: it sees literal paths and well-known variables only.
+// Warns at submission about files that a script reads or writes but that are not transferred with
+// the job. It scans the script and the helper scripts that it references in the job's directory.
+// The check is a heuristic: it recognizes only literal paths and well-known variables.
 
 import { existsSync, readFileSync, statSync, type Stats } from 'node:fs'
 import { dirname, isAbsolute, join, relative, resolve, sep } from 'node:path'
@@ -16,18 +16,21 @@ import {
 
 export interface JobFiles {
   readonly script: string
-  /** The absolute path where the script starts. */
+  /** Absolute path of the script's initial working directory. */
   readonly directory: string
   readonly env: Readonly<Record<string, string | undefined>>
-  /** The directory that the task sees under its own path; absent: absolute paths do not work. */
+  /**
+   * The directory that the task sees under its original path. If absent, absolute paths do not
+   * work.
+   */
   readonly root?: string
-  /** The job runs at this site only, where the paths of this site may exist. */
+  /** Whether the job runs only at this site, where local paths may exist. */
   readonly staysHome: boolean
-  /** Whether the task finds this file, or something in this directory. */
+  /** Whether this file, or anything in this directory, is transferred with the job. */
   isSent(path: string): boolean
 }
 
-/** Every host has its own version of these. */
+/** Every host has its own version of these directories. */
 export const systemDirectories =
   /^\/(bin|boot|dev|etc|lib|lib32|lib64|libx32|proc|run|sbin|sys|usr)(\/|$)/
 
@@ -38,17 +41,17 @@ const helperBytesMax = 256 * 1024
 const helperNames = /\.(sh|bash|zsh|py|R|r|pl|jl|m|smk|nf)$/
 const word = /(?<![\w./$}~@%+-])[\w./~@%+-]+/g
 const inHome = /(?:~|\$HOME|\$\{HOME\})\/([\w./@%+-]+)/
-const softwareText = `is software of this site and is not sent; ${ownSoftwareFix}`
+const softwareText = `is installed at this site and is not sent; ${ownSoftwareFix}`
 const changesDirectory =
   /\b(?:cd|pushd|chdir|setwd)\b(?!\s+"?\$\{?\w*(?:SUBMIT_DIR|O_WORKDIR|SUBCWD))/
 
-/** Lines for standard error, without the program's name. */
+/** Returns the warnings for standard error, without the program name. */
 export function pathWarnings(job: JobFiles): readonly string[] {
   const sources = [{ name: '', text: job.script }]
   const seen = new Set<string>()
   const found: string[] = []
-  const told = new Set<string>()
-  // The list grows while helper scripts are found.
+  const reported = new Set<string>()
+  // The list grows as helper scripts are found.
   for (const { name, text } of sources) {
     const lines = commandLines(text)
     const named = namedPaths(lines, job.directory, seen)
@@ -63,20 +66,23 @@ export function pathWarnings(job: JobFiles): readonly string[] {
       ...submissionWarnings(lines),
       ...(job.staysHome ? [] : homeSoftwareWarnings(lines, job.env['HOME'])),
       ...named.flatMap((one) => {
-        const why = whyMissing(job, one)
+        const why = missingReason(job, one)
         return why === undefined ? [] : { line: one.line, text: `${one.word} ${why}` }
       }),
     ]
     for (const { line, text: warning } of warnings.toSorted((a, b) => a.line - b.line)) {
-      if (!told.has(warning)) found.push(`${name && `${name}, `}line ${line}: ${warning}`)
-      told.add(warning)
+      if (!reported.has(warning)) found.push(`${name && `${name}, `}line ${line}: ${warning}`)
+      reported.add(warning)
     }
   }
   const more = found.length - warningsMax
   return more > 0 ? [...found.slice(0, warningsMax), `and ${more} more such paths`] : found
 }
 
-/** `~/miniconda3/...` needs another fix than data in the home directory does. */
+/**
+ * Warns about software such as `~/miniconda3/...`, which needs a different fix than data in the
+ * home directory.
+ */
 function homeSoftwareWarnings(lines: readonly ScriptLine[], home = ''): readonly ScriptWarning[] {
   return lines
     .flatMap(({ line, text }) => {
@@ -95,7 +101,10 @@ interface NamedPath {
   readonly status: Stats | undefined
 }
 
-/** After a change of directory, a relative path that does not exist here may mean anything. */
+/**
+ * Returns the paths in a script. After a change of directory, relative paths that do not exist
+ * locally are ambiguous and are skipped.
+ */
 function namedPaths(
   lines: readonly ScriptLine[],
   directory: string,
@@ -118,7 +127,7 @@ function namedPaths(
   return named
 }
 
-function whyMissing(job: JobFiles, { word: one, path, status }: NamedPath): string | undefined {
+function missingReason(job: JobFiles, { word: one, path, status }: NamedPath): string | undefined {
   const { root, directory } = job
   const isAbsoluteWord = isAbsolute(one)
   if (isAbsoluteWord && (job.staysHome || isEverywhere(path, status))) return undefined
@@ -131,12 +140,12 @@ function whyMissing(job: JobFiles, { word: one, path, status }: NamedPath): stri
       : 'is not sent with the job'
   }
   if (isSoftware(path, '/')) return softwareText
-  // A path of another site, such as its software, is no mistake.
+  // A path that exists only at another site, such as that site's software, is not an error.
   if (isAbsoluteWord && !status && !hasParentHere(path)) return undefined
   return status?.isFile()
-    ? "is not sent with the job; copy it into the job's directory, or run the job here with " +
-        '--place home'
-    : "is outside of the job's directory: its content is not sent, and files written to it are " +
+    ? "is not sent with the job; copy it into the job's directory, or run the job at this site " +
+        'with --place home'
+    : "is outside the job's directory: its contents are not sent, and files written to it are " +
         'not returned'
 }
 
@@ -145,7 +154,7 @@ function isEverywhere(path: string, status: Stats | undefined): boolean {
   return systemDirectories.test(path) || (isTemporary && !status?.isFile())
 }
 
-/** Whether a directory below the top level exists on the way to `path`. */
+/** Checks whether an ancestor of `path` below the top level exists. */
 function hasParentHere(path: string): boolean {
   const [, first = '', second] = dirname(path).split(sep)
   return second !== undefined && existsSync(join(sep, first, second))
@@ -183,7 +192,9 @@ export function statusOf(path: string): Stats | undefined {
   }
 }
 
-/** Whether it is in an installation of conda, venv or `make install` below that directory. */
+/**
+ * Checks whether `path` is in a conda, venv or `make install` prefix under the directory `below`.
+ */
 export function isSoftware(path: string, below: string): boolean {
   for (let at = path; at !== below && at !== '/'; at = dirname(at)) {
     const has = (name: string): boolean => existsSync(join(at, name))
@@ -192,7 +203,7 @@ export function isSoftware(path: string, below: string): boolean {
   return false
 }
 
-/** The paths and all directories above them. */
+/** Returns the paths and all their ancestors. */
 export function withDirectoriesAbove(paths: Iterable<string>): Set<string> {
   const all = new Set<string>()
   for (const path of paths) {

@@ -1,5 +1,6 @@
-// Takes a plan of a quote with a job: finds the quote or makes one and asks, signs what the plan
-// says beside the job [QUOTE-5], and tells what has changed when it cannot be had any more.
+// Submits a job with a plan from a quote. It looks up the quote or prompts the user, signs the
+// plan's terms with the job [QUOTE-5], and reports what has changed if the plan is no longer
+// available.
 
 import type { JobDetail } from '../../node/http/api/jobs.ts'
 import type { PlanRow, QuoteResponse } from '../../node/http/api/quotes.ts'
@@ -19,22 +20,29 @@ import { typedTimes } from './constraints.ts'
 import { noPlan, plansText, sizeText, type QuotedJob } from './quote-text.ts'
 
 export const choiceOptions: OptionTable = {
-  choose: { kind: 'flag', help: 'show what it would cost and when it would be done, and ask' },
-  take: { kind: 'value', value: 'N', help: "take this plan of 'gridnode quote', or run nothing" },
+  choose: {
+    kind: 'flag',
+    help: 'show the cost and completion time of each plan, and prompt for one',
+  },
+  take: {
+    kind: 'value',
+    value: 'N',
+    help: "use plan N of 'gridnode quote'; fail if it is no longer available",
+  },
 }
 
 export interface Choice {
   readonly plan: PlanRow
-  /** From the submission on. */
+  /** Measured from the time of submission. */
   readonly doneInMs: number
-  /** To be signed with the job. */
+  /** The constraints to sign with the job. */
   readonly change: JobChange
 }
 
 const settleMs = 200
 const settleTries = 600
 
-/** The times of a job as they were typed, so that a plan is taken only for the same begin. */
+/** Returns the job's times as specified, so that a plan is valid only for the same begin time. */
 export function quotedTimes(options: JobOptions): string {
   const times = typedTimes(options)
   return options.begin ? `${times}; from ${beginText(options.begin)}` : times
@@ -51,41 +59,43 @@ export function askQuote(
   })
 }
 
-/** The plan that the options of `submit` choose; undefined: none is to be chosen. */
+/** Returns the plan selected by --choose or --take, or undefined if neither is given. */
 export async function choiceOf(context: Context, job: QuotedJob): Promise<Choice | undefined> {
   const { args } = context
   const number = args.value('take')
   if (!args.flag('choose') && number === undefined) return undefined
   if (args.flag('choose') && number !== undefined) {
-    throw usageFailure('--choose asks which plan, --take says it: give one of them')
+    throw usageFailure('--choose and --take are mutually exclusive')
   }
   const {
     plan,
     madeEpochMs,
     beginsEpochMs = madeEpochMs,
-  } = number === undefined ? await planAsked(context, job) : await planNamed(context, job, number)
+  } = number === undefined
+    ? await promptForPlan(context, job)
+    : await planNamed(context, job, number)
   const sites = plan.sites.map(({ site }) => site as SiteName)
   const budget = BigInt(plan.atMost) as Microcredits
   const doneInMs = plan.doneEpochMs - madeEpochMs
-  // A site may have a slot less for a moment.
+  // Adds a margin, because a site may briefly have one slot fewer.
   const whole = Math.ceil(((plan.doneEpochMs - beginsEpochMs) / 1_000) * 1.05) + 60
   return { plan, doneInMs, change: { sites, budget, whole } }
 }
 
-interface Meant extends Pick<QuoteResponse, 'madeEpochMs' | 'beginsEpochMs'> {
+interface SelectedPlan extends Pick<QuoteResponse, 'madeEpochMs' | 'beginsEpochMs'> {
   readonly plan: PlanRow
 }
 
-async function planNamed(context: Context, job: QuotedJob, number: string): Promise<Meant> {
+async function planNamed(context: Context, job: QuotedJob, number: string): Promise<SelectedPlan> {
   const path = `/v1/quotes/${quoteKey(job.document, job.wishes, job.times)}` as const
-  const kept = context.client().get<QuoteResponse>(path)
-  const answer = await kept.catch((error: unknown) => {
+  const cached = context.client().get<QuoteResponse>(path)
+  const response = await cached.catch((error: unknown) => {
     if (!(error instanceof CommandFailure) || error.code !== 'not_found') throw error
     throw failure('no_quote', `${error.message}: ${sameCommand(context, 'quote')}`)
   })
-  const plan = planOf(answer.plans, number)
-  if (plan) return { ...answer, plan }
-  throw usageFailure(`--take: expected ${rangeText(answer.plans)}, got '${number}'`)
+  const plan = planOf(response.plans, number)
+  if (plan) return { ...response, plan }
+  throw usageFailure(`--take: expected ${rangeText(response.plans)}, got '${number}'`)
 }
 
 function rangeText(plans: readonly PlanRow[]): string {
@@ -98,32 +108,34 @@ function planOf(plans: readonly PlanRow[], number: string): PlanRow | undefined 
     : undefined
 }
 
-async function planAsked(context: Context, job: QuotedJob): Promise<Meant> {
+async function promptForPlan(context: Context, job: QuotedJob): Promise<SelectedPlan> {
   const {
     terminal: { keyboard, err },
   } = context
   if (!keyboard?.tty) {
     throw usageFailure(
-      '--choose asks a question, and stdin is no terminal: ' +
-        `${sameCommand(context, 'quote')}, then submit --take N`,
+      `--choose requires a terminal on standard input; run ${sameCommand(context, 'quote')}, ` +
+        'then submit --take N',
     )
   }
-  const answer = await askQuote(context, job)
-  const best = answer.plans.find((plan) => plan.best) ?? answer.plans[0]
-  if (!best) throw noPlan(job, answer)
-  // On stderr, as all questions: what is printed may go into a file.
-  await err.write(`${sizeText(job.document, answer.tasks)}\n${plansText(context, answer, false)}`)
-  const question = `Which? [${best.number}] `
-  await err.write(question)
+  const response = await askQuote(context, job)
+  const best = response.plans.find((plan) => plan.best) ?? response.plans[0]
+  if (!best) throw noPlan(job, response)
+  // Prompts go to stderr, because stdout may be redirected to a file.
+  await err.write(
+    `${sizeText(job.document, response.tasks)}\n${plansText(context, response, false)}`,
+  )
+  const prompt = `Select a plan [${best.number}]: `
+  await err.write(prompt)
   for await (const line of linesOf(keyboard)) {
-    const plan = line.trim() === '' ? best : planOf(answer.plans, line.trim())
-    if (plan) return { ...answer, plan }
-    await err.write(`expected ${rangeText(answer.plans)}; Ctrl-C submits nothing\n${question}`)
+    const plan = line.trim() === '' ? best : planOf(response.plans, line.trim())
+    if (plan) return { ...response, plan }
+    await err.write(`expected ${rangeText(response.plans)}; press Ctrl-C to abort\n${prompt}`)
   }
-  throw failure('not_chosen', 'nothing was chosen, nothing is submitted')
+  throw failure('not_chosen', 'no plan selected; the job was not submitted')
 }
 
-/** What a person types, line by line, until the input ends. */
+/** Yields lines of keyboard input until end of file. */
 async function* linesOf(keyboard: Keyboard): AsyncIterable<string> {
   let [typed, isOver] = ['', false]
   let wake = (): void => undefined
@@ -151,66 +163,74 @@ async function* linesOf(keyboard: Keyboard): AsyncIterable<string> {
   }
 }
 
-/** Waits for the first round, which decides whether the plan can still be had. */
+/** Waits for the first auction round, which determines whether the plan is still available. */
 export async function settleChoice(
   context: Context,
   job: string,
-  asked: QuotedJob & { readonly choice: Choice },
+  request: QuotedJob & { readonly choice: Choice },
 ): Promise<void> {
   for (let tries = 0; tries < settleTries; tries++) {
     const { state, note } = await context.client().get<JobDetail>(`/v1/jobs/${job}`)
-    if (state === 'expired') throw await costlier(context, asked, note)
+    if (state === 'expired') throw await planUnavailable(context, request, note)
     if (state !== 'auctioning') return
     await context.terminal.sleep(settleMs)
   }
 }
 
-/** The failure that tells what has changed since the quote, and the command for the new plan. */
-async function costlier(
+/**
+ * Creates an error that reports what has changed since the quote, with the command for a new plan.
+ */
+async function planUnavailable(
   context: Context,
   { choice: { plan }, ...job }: QuotedJob & { readonly choice: Choice },
   note: string,
 ): Promise<Error> {
-  const answer = await askQuote(context, job)
+  const response = await askQuote(context, job)
   const names = plan.sites.map(({ site }) => site)
-  const same = answer.plans.find(
+  const same = response.plans.find(
     ({ sites }) => sites.map(({ site }) => site).join(' ') === names.join(' '),
   )
-  const gone = answer.sites.find(({ site, verdict }) => verdict !== 'bid' && names.includes(site))
+  const withdrawn = response.sites.find(
+    ({ site, verdict }) => verdict !== 'bid' && names.includes(site),
+  )
   const isCostlier = same && BigInt(same.atMost) > BigInt(plan.atMost)
   const why = isCostlier
-    ? `${names.join(' and ')} now ask${names.length === 1 ? 's' : ''} ` +
-      `${formatCredits(BigInt(same.atMost))}, you chose ${formatCredits(BigInt(plan.atMost))}`
-    : gone
-      ? `${gone.site} does not bid now: ${gone.detail ?? gone.reason ?? gone.verdict}`
+    ? `${names.join(' and ')} now charge${names.length === 1 ? 's' : ''} ` +
+      `${formatCredits(BigInt(same.atMost))}, but the selected plan was ` +
+      `${formatCredits(BigInt(plan.atMost))}`
+    : withdrawn
+      ? `${withdrawn.site} no longer bids: ${withdrawn.detail ?? withdrawn.reason ?? withdrawn.verdict}`
       : undefined
-  const next = same ?? answer.plans.find(({ best }) => best) ?? answer.plans[0]
+  const next = same ?? response.plans.find(({ best }) => best) ?? response.plans[0]
   const command = next && sameCommand(context, 'submit', ['--take', String(next.number)])
-  // The job's note says itself that nothing ran.
-  const text = why === undefined ? `${note}.` : `${why}. Nothing ran, nothing is charged.`
+  // The job's note already states that nothing ran.
+  const text = why === undefined ? `${note}.` : `${why}. The job did not run and was not charged.`
   return failure(
     'dearer',
-    text + (command === undefined ? '' : ` ${same ? 'To take it' : 'Another plan'}: ${command}`),
+    text +
+      (command === undefined
+        ? ''
+        : ` ${same ? 'To accept the new price' : 'Alternative plan'}: ${command}`),
   )
 }
 
-/** Options that the other command does not have, or that `suggest` adds itself. */
-const left = {
+/** Options that the target command does not have, or that `suggest` adds itself. */
+const omittedOptions = {
   submit: new Set(['take', 'choose', 'all', 'dir', 'json']),
   quote: new Set(['take', 'choose', 'dir', 'json', 'wait', 'fetch', 'quiet']),
 }
 
-/** What was typed, as another command and with other options. */
+/** Rebuilds the current command line as another command, with additional options. */
 export function sameCommand(
   { args, suggest }: Context,
-  verb: 'quote' | 'submit',
+  command: 'quote' | 'submit',
   more: readonly string[] = [],
 ): string {
-  const said = args.given
-    .filter(({ name }) => !left[verb].has(name))
+  const options = args.given
+    .filter(({ name }) => !omittedOptions[command].has(name))
     .flatMap(({ name, value }) =>
       value === undefined ? [`--${name}`] : [`--${name}`, shellWord(value)],
     )
   const work = args.rest === undefined ? args.words : ['--', ...args.rest]
-  return suggest(verb, ...more, ...said, ...work.map(shellWord))
+  return suggest(command, ...more, ...options, ...work.map(shellWord))
 }

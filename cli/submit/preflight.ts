@@ -1,4 +1,4 @@
-// Asks the daemon for the default budget of a job and for notes about it, before the job is signed.
+// Requests a job's default budget and advisory notes from the daemon before the job is signed.
 
 import type { PreflightNote, PreflightResponse } from '../../node/http/api/quotes.ts'
 import { unshape } from '../../protocol/base/shape.ts'
@@ -11,7 +11,7 @@ import { CommandFailure } from '../base/failure.ts'
 import { printable } from '../base/output.ts'
 
 export interface Preflight {
-  /** With the budget to sign. */
+  /** The document with the budget to sign. */
   readonly document: JobDocument
   readonly notes: readonly PreflightNote[]
 }
@@ -22,7 +22,7 @@ export async function preflight(
   options: JobOptions,
 ): Promise<Preflight> {
   const { notify, notifyTo } = options
-  // Of the script the daemon needs only the modules.
+  // The daemon needs only the modules that the script loads.
   const script = loadedModules(document.script)
     .map((name) => `module load ${name}\n`)
     .join('')
@@ -39,7 +39,7 @@ export async function preflight(
   }
 }
 
-/** For commands that also work without the daemon. Undefined if it is not running. */
+/** Returns undefined if the daemon is not running, for commands that also work without it. */
 export async function preflightIfRunning(
   context: Context,
   document: JobDocument,
@@ -53,7 +53,7 @@ export async function preflightIfRunning(
   }
 }
 
-/** Notes on the comma-separated addresses that get no mail from this site. */
+/** Returns notes about the comma-separated addresses to which this site does not send mail. */
 export async function mailNotes(context: Context, to: string): Promise<readonly PreflightNote[]> {
   return context
     .client()

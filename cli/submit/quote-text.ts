@@ -1,4 +1,4 @@
-// Shows what a job would cost, as a table to choose from. Text only.
+// Formats a quote as a table of plans.
 
 import type { PlanRow, QuotedSite, QuoteResponse } from '../../node/http/api/quotes.ts'
 import { formatBytes, formatCredits, formatDuration } from '../../protocol/base/units.ts'
@@ -11,16 +11,16 @@ import { clockText, credits, inLocalTime, plural, printable, table } from '../ba
 import { reasonText, verdictText } from '../jobs/why-text.ts'
 
 const sitesNamed = 2
-const together: Readonly<Record<number, string>> = { 1: 'no site alone', 2: 'no two sites' }
+const together: Readonly<Record<number, string>> = { 1: 'no single site', 2: 'no two sites' }
 
 export interface QuotedJob {
   readonly document: JobDocument
   readonly wishes: Constraints
-  /** Of the wishes, as they were typed. */
+  /** The time constraints as the user specified them. */
   readonly times: string
 }
 
-/** `8 tasks, each 4 cores, 1 GPU, at most 2h` */
+/** Formats the job size, such as `8 tasks, each 4 cores, 1 GiB, 1 GPU, at most 2h`. */
 export function sizeText(document: JobDocument, tasks: number): string {
   const { cores, memory_mib: memory, gpus = 0, walltime_seconds: walltime } = document
   const each = [
@@ -29,25 +29,25 @@ export function sizeText(document: JobDocument, tasks: number): string {
     ...(gpus > 0 ? [plural(gpus, 'GPU')] : []),
     `at most ${formatDuration(walltime)}`,
   ]
-  return tasks === 1 ? `a task of ${each.join(', ')}` : `${tasks} tasks, each ${each.join(', ')}`
+  return tasks === 1 ? `1 task with ${each.join(', ')}` : `${tasks} tasks, each ${each.join(', ')}`
 }
 
-/** The table and what is to be known beside it; with `all` every plan and every site. */
-export function plansText(context: Context, answer: QuoteResponse, all: boolean): string {
+/** Formats the table and its notes. With `all`, it includes every plan and every site. */
+export function plansText(context: Context, response: QuoteResponse, all: boolean): string {
   const {
     terminal: { out },
     style,
   } = context
-  const rows = all ? answer.plans : answer.plans.slice(0, answer.shown)
-  const now = answer.madeEpochMs
+  const rows = all ? response.plans : response.plans.slice(0, response.shown)
+  const now = response.madeEpochMs
   const text = table(
     [
       { title: '#', align: 'right' },
-      { title: 'WHERE', shrinkTo: 20 },
+      { title: 'SITES', shrinkTo: 20 },
       { title: 'STARTS' },
       { title: 'DONE BY', align: 'right' },
       { title: 'AT MOST', align: 'right' },
-      { title: 'USUALLY', align: 'right' },
+      { title: 'TYPICAL', align: 'right' },
     ],
     rows.map((row) => [
       `${row.best ? '* ' : ''}${row.number}`,
@@ -59,10 +59,10 @@ export function plansText(context: Context, answer: QuoteResponse, all: boolean)
     ]),
     { width: out.columns(), style },
   )
-  return `${text}${notesText(answer, { all, width: Math.min(out.columns(), 100) })}`
+  return `${text}${notesText(response, { all, width: Math.min(out.columns(), 100) })}`
 }
 
-/** Rounded up, so that nothing costs more than it says. */
+/** Rounds up to cents, so that the cost never exceeds the displayed amount. */
 function inCents(amount: string): string {
   const cent = 10_000n
   return credits(String(((BigInt(amount) + cent - 1n) / cent) * cent))
@@ -73,49 +73,51 @@ function startText({ startsEpochMs }: PlanRow, now: number): string {
 }
 
 function notesText(
-  answer: QuoteResponse,
+  response: QuoteResponse,
   { all, width }: { readonly all: boolean; readonly width: number },
 ): string {
   const lines: string[] = []
-  const more = answer.all - answer.shown
+  const more = response.all - response.shown
   if (more > 0 && !all) {
     lines.push(
-      `${plural(more, 'other')} ${more === 1 ? 'is' : 'are'} dearer, later or at more ` +
-        'sites than one of these (--all)',
+      `${plural(more, 'other plan')} ${more === 1 ? 'is' : 'are'} more expensive, slower or ` +
+        'spread over more sites (--all)',
     )
   }
-  if (all && answer.all > answer.plans.length) {
-    lines.push(`${answer.all - answer.plans.length} more are not kept`)
+  if (all && response.all > response.plans.length) {
+    lines.push(`${response.all - response.plans.length} more are not shown`)
   }
-  const { queue, beginsEpochMs } = answer
+  const { queue, beginsEpochMs } = response
   if (beginsEpochMs !== undefined) {
     lines.push(
-      `prices are those listed for ${clockText(beginsEpochMs, answer.madeEpochMs)}, at ` +
-        'full load; the times assume that the sites are no busier then than now',
+      `prices are the list prices for ${clockText(beginsEpochMs, response.madeEpochMs)} at full ` +
+        'load; times assume that the sites are no busier than now',
     )
   }
   if (queue) {
-    const opens = clockText(queue.opensEpochMs, answer.madeEpochMs)
+    const opens = clockText(queue.opensEpochMs, response.madeEpochMs)
     lines.push(
-      `queue ${queue.name} opens at ${opens}; prices are those of ` +
-        (beginsEpochMs === undefined ? 'now' : 'the begin'),
+      `queue ${queue.name} opens at ${opens}; prices are as of ` +
+        (beginsEpochMs === undefined ? 'now' : 'the begin time'),
     )
   }
-  lines.push(...leftOutLines(answer, all))
+  lines.push(...leftOutLines(response, all))
   return lines.map((line) => `${wrap(printable(line), width).join('\n  ')}\n`).join('')
 }
 
-/** Whether the owner's wishes leave a bid standing. */
+/** Checks whether a site made a bid that the job's constraints do not exclude. */
 function isBidder({ verdict, reason }: QuotedSite): boolean {
   return verdict === 'bid' && reason === undefined
 }
 
-/** The sites that cannot take the job, each with its reason; of many sites only the reasons. */
+/**
+ * Lists the sites that cannot run the job, with their reasons. Many sites are summarized by reason.
+ */
 export function leftOutLines(
   { sites, unnamed = [], madeEpochMs }: QuoteResponse,
   all: boolean,
 ): string[] {
-  // Sites that the user's own options exclude are no news.
+  // Sites excluded by the user's own options need no explanation.
   const others = sites.filter((row) => !isBidder(row) && (all || row.reason !== 'placement'))
   if (all || (others.length <= sitesNamed && unnamed.length === 0)) {
     return [
@@ -126,7 +128,7 @@ export function leftOutLines(
   if (others.length + unnamed.length === 0) return []
   return [
     `${plural(others.length + unnamed.reduce((sum, one) => sum + one.sites, 0), 'site')} ` +
-      `cannot take it: ${reasonsText({ sites, unnamed })} (--all)`,
+      `cannot run the job: ${reasonsText({ sites, unnamed })} (--all)`,
   ]
 }
 
@@ -137,60 +139,64 @@ function siteText(row: QuotedSite): string {
     : `${site} ${verdictText(row)}${reasonText(row)}`
 }
 
-/** `2 sites have too few GPUs, 1 site gives too little credit` */
+/** Counts the sites by reason, such as `2 sites have too few GPUs`. */
 export function reasonsText({
   sites,
   unnamed = [],
 }: Pick<QuoteResponse, 'sites' | 'unnamed'>): string {
   const counts = new Map(unnamed.map(({ reason, sites: count }) => [reason, count]))
-  const word = ({ reason, verdict }: QuotedSite): string => reason ?? verdict
+  const reasonOf = ({ reason, verdict }: QuotedSite): string => reason ?? verdict
   for (const row of sites) {
-    if (!isBidder(row)) counts.set(word(row), (counts.get(word(row)) ?? 0) + 1)
+    if (!isBidder(row)) counts.set(reasonOf(row), (counts.get(reasonOf(row)) ?? 0) + 1)
   }
   return siteCountsText(counts)
 }
 
-/** What to do when there is nothing to choose from. */
-export function noPlan({ document, wishes }: QuotedJob, answer: QuoteResponse): Error {
-  const { sites, tasks, madeEpochMs } = answer
+/** Creates the error for a quote without plans, with a suggested fix. */
+export function noPlan(
+  { document, wishes: constraints }: QuotedJob,
+  response: QuoteResponse,
+): Error {
+  const { sites, tasks, madeEpochMs } = response
   const bids = sites.filter(isBidder)
   if (bids.length === 0) {
-    const lines = leftOutLines(answer, true).map((line) => `  ${line}`)
+    const lines = leftOutLines(response, true).map((line) => `  ${line}`)
     const none =
-      answer.beginsEpochMs === undefined
-        ? 'no site can run it now'
-        : `no plan from ${clockText(answer.beginsEpochMs, madeEpochMs)} on, by the present bids`
-    return failure('no_bids', `${none}: ${reasonsText(answer)}\n${lines.join('\n')}`)
+      response.beginsEpochMs === undefined
+        ? 'no site can currently run the job'
+        : 'the current bids allow no plan starting at ' +
+          `${clockText(response.beginsEpochMs, madeEpochMs)}`
+    return failure('no_bids', `${none}: ${reasonsText(response)}\n${lines.join('\n')}`)
   }
   const cheapest = bids.reduce(
     (least, { taskPrice = '0' }) => (BigInt(taskPrice) < least ? BigInt(taskPrice) : least),
     BigInt(bids[0]!.taskPrice ?? '0'),
   )
   const cost = cheapest * BigInt(tasks)
-  const budget = BigInt(answer.budget)
+  const budget = BigInt(response.budget)
   if (cost > budget) {
-    const least = `all of it costs at least ${formatCredits(cost)}`
+    const least = `the job costs at least ${formatCredits(cost)}`
     return failure(
       'no_plan',
       budget < document.budget
-        ? `${least}, and ${formatCredits(budget)} is left of the money that pays for it`
-        : `${least}, the budget is ${formatCredits(budget)}: give more with --budget`,
+        ? `${least}, but only ${formatCredits(budget)} of the allowance is left`
+        : `${least}, but the budget is ${formatCredits(budget)}; increase it with --budget`,
     )
   }
-  const { deadline_ms: deadline = 0, sites_max: most = 0 } = wishes
-  if (deadline > 0 && wishes.late !== 'finish') {
-    const lines = leftOutLines(answer, false).map((line) => `\n  ${line}`)
+  const { deadline_ms: deadline = 0, sites_max: sitesMax = 0 } = constraints
+  if (deadline > 0 && constraints.late !== 'finish') {
+    const lines = leftOutLines(response, false).map((line) => `\n  ${line}`)
     return failure(
       'no_plan',
-      `no plan ends all ${tasks} tasks by ` +
-        `${clockText(deadline, madeEpochMs)}: give a later --deadline, or --late finish` +
+      `no plan finishes all ${tasks} tasks by ${clockText(deadline, madeEpochMs)}; specify a ` +
+        'later --deadline, or --late finish' +
         lines.join(''),
     )
   }
   const each = bids.map(({ site, tasksMax = 0 }) => `${site} ${tasksMax}`).join(', ')
   return failure(
     'no_plan',
-    `${together[most] ?? 'no three sites'} can take all ${tasks} ` +
-      `tasks: ${each}. Submit it without a choice: tasks go where slots open`,
+    `${together[sitesMax] ?? 'no three sites'} can run all ${tasks} tasks: ${each}. Submit the job ` +
+      'without a plan to place tasks as slots become free',
   )
 }

@@ -1,5 +1,5 @@
-// Describes the job of a command line as far as its price depends on it: no file is read but the
-// script.
+// Builds the parts of a job that determine its price from a command line. Only the script is read;
+// input files are not.
 
 import { toHex } from '../../protocol/base/crypto.ts'
 import type { Context } from '../base/command.ts'
@@ -22,7 +22,7 @@ import type { QuotedJob } from './quote-text.ts'
 import { carriedScript } from './script-text.ts'
 import { beginEpochMs } from './start-conditions.ts'
 
-/** @throws what `submit` would refuse, too */
+/** @throws the same errors as `submit` */
 export async function quotedJob(context: Context): Promise<QuotedJob> {
   const { terminal } = context
   const work = await readWork(context).catch((error: unknown) => {
@@ -52,11 +52,11 @@ export async function quotedJob(context: Context): Promise<QuotedJob> {
   const { document, notes } = await preflight(context, draft, merged)
   if (merged.dependencies || merged.hold === true) {
     await terminal.err.write(
-      'note: the job waits for other jobs or a release, so its start is ' +
-        'unknown; times and prices are as if it did not wait\n',
+      'note: the job has dependencies or a job hold, so its start time is unknown; times and ' +
+        'prices assume that it can start immediately\n',
     )
   }
-  // The plans show the cost.
+  // The plans already show the cost.
   await printNotes(
     context,
     notes.filter(({ code }) => code !== 'budget_raised'),

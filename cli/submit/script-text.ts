@@ -1,7 +1,7 @@
-// Reads a script's bytes as text, and makes the text that a job carries for them. A job's document
-// is UTF-8. A script in another encoding is read with one character for each byte (Latin-1),
-// because its directives are plain ASCII anyway. The job then carries a shell script that writes
-// the original bytes at the host, and runs them.
+// Decodes a script and encodes it for the job document, which is UTF-8. A script in another
+// encoding is decoded as Latin-1, one character per byte, which suffices because directives are
+// ASCII. The job then carries a wrapper script that restores the original bytes at the host and
+// runs them.
 
 export interface ScriptText {
   /** If not `isUtf8`, each character is one byte. */
@@ -9,7 +9,7 @@ export interface ScriptText {
   readonly isUtf8: boolean
 }
 
-/** Undefined for a program, which has zero bytes and is not read by a shell. */
+/** Decodes a script. Returns undefined for a binary file, which is recognized by its NUL bytes. */
 export function scriptText(bytes: Uint8Array): ScriptText | undefined {
   if (bytes.includes(0)) return undefined
   try {
@@ -20,21 +20,21 @@ export function scriptText(bytes: Uint8Array): ScriptText | undefined {
   }
 }
 
-/** Reads a part of a script that is not UTF-8, with one character for each byte. */
+/** Converts text to one character per byte, for insertion into a script that is not UTF-8. */
 export function inBytes(text: string): string {
   return Buffer.from(text, 'utf8').toString('latin1')
 }
 
-/** The text that the job carries. */
+/** Returns the script text for the job document. */
 export function carriedScript({ text, isUtf8 }: ScriptText): string {
   if (isUtf8) return text
   const escaped = text.replaceAll(/[\\\u0080-\u00ff]/g, (character) =>
     character === '\\' ? '\\\\' : `\\0${character.charCodeAt(0).toString(8)}`,
   )
   const end = `GRIDNODE_END_${text.length}`
-  // printf writes nothing after \c, so a line break at the end is kept.
+  // printf stops at \c, which protects a trailing newline from the command substitution.
   return `#!/bin/sh
-# The script is not UTF-8: its bytes are written anew.
+# The script is not UTF-8: this restores its original bytes.
 printf %b "$(cat <<'${end}'
 ${escaped}\\c
 ${end}

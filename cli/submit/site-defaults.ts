@@ -1,4 +1,4 @@
-// The options that a site's administrator sets for every job, from the site's directory.
+// Reads the default job options that the administrator has set in the site's data directory.
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -14,7 +14,7 @@ export function siteDefaults(directory: string): JobOptions {
     text = readFileSync(path, 'utf8')
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException
-    // A data directory that the user cannot enter is reported with the first request.
+    // If the user cannot enter the data directory, the first request to the daemon reports that.
     if (code === 'ENOENT' || code === 'ENOTDIR' || blockedDirectory(path) !== undefined) return {}
     throw failure('bad_defaults', code === 'EACCES' ? whyUnreadable(path) : `${path}: ${message}`)
   }

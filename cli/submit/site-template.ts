@@ -1,4 +1,4 @@
-// Finds a script that the site offers to everybody, by its name.
+// Finds one of the site's job templates by name.
 
 import { accessSync, constants, readdirSync } from 'node:fs'
 import { join } from 'node:path'
@@ -10,19 +10,21 @@ import {
 import { whyUnreadable } from '../base/denied.ts'
 import { failure, usageFailure } from '../base/failure.ts'
 
-/** @throws a usage failure that names those that there are */
+/** @throws a usage failure that lists the available templates */
 export function siteTemplate(siteDirectory: string, name: string): string {
-  const folder = join(siteDirectory, templatesDirectory)
+  const directory = join(siteDirectory, templatesDirectory)
   const file = templateFile(name)
-  if (file !== undefined && isPresent(join(folder, file))) return join(folder, file)
-  const names = isPresent(folder) ? templateNames(readdirSync(folder)) : []
+  if (file !== undefined && isPresent(join(directory, file))) return join(directory, file)
+  const names = isPresent(directory) ? templateNames(readdirSync(directory)) : []
   throw usageFailure(
-    `this site has no template '${name}'; ` +
-      (names.length === 0 ? `it has none in ${folder}` : `it has ${names.join(', ')}`),
+    `template '${name}' not found; ` +
+      (names.length === 0
+        ? `there are no templates in ${directory}`
+        : `available templates: ${names.join(', ')}`),
   )
 }
 
-/** @throws if the user may not read it */
+/** @throws if the user does not have read permission */
 function isPresent(path: string): boolean {
   try {
     accessSync(path, constants.R_OK)

@@ -1,4 +1,4 @@
-// Refuses inputs that cannot fit into the site's spool, before they are read.
+// Rejects inputs that exceed the site's spool limit before they are read.
 
 import type { NodeInfo } from '../../node/http/api/jobs.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
@@ -20,8 +20,8 @@ export async function checkSpoolLimit({ client }: Context, sizeBytes: number): P
   if (info?.spoolBytesMax === undefined || sizeBytes <= info.spoolBytesMax) return
   throw failure(
     'bad_inputs',
-    `the inputs have ${formatBytes(sizeBytes)}, and this site stores ` +
-      `at most ${formatBytes(info.spoolBytesMax)}; send less, or ask the administrator to raise ` +
+    `the inputs total ${formatBytes(sizeBytes)}, which exceeds this site's limit of ` +
+      `${formatBytes(info.spoolBytesMax)}; reduce them, or ask the administrator to raise ` +
       'staging.spool_max',
   )
 }

@@ -1,4 +1,4 @@
-// Decides when a job may begin: turns names of other jobs and times of day into fields of its
+// Resolves a job's start conditions: converts dependencies and begin times into fields of the job
 // document.
 
 import type { JobSummary } from '../../node/http/api/jobs.ts'
@@ -13,10 +13,10 @@ import { CommandFailure, failure, usageFailure } from '../base/failure.ts'
 import { openUser } from '../base/user-key.ts'
 import { allJobs } from '../jobs/job-filter.ts'
 
-/** The dependencies and the begin of one job, as its document has them. */
+/** Maximum number of dependencies of a job. */
 const parentsMax = 256
 
-/** In the submitter's time zone, unless `begin` has an offset. */
+/** Resolves a begin time in the submitter's time zone, unless it has a UTC offset. */
 export function beginEpochMs(
   begin: BeginOption | undefined,
   nowEpochMs: number,
@@ -51,18 +51,20 @@ function nextUtcEpochMs(begin: BeginOption & { readonly kind: 'at' }, now: Date)
   return Date.UTC(year, month - 1, day, hour, minute, second)
 }
 
-/** The jobs that a name means. `newest`: only the last one, open or ended. */
+/**
+ * Which jobs a name refers to. `newest` selects only the most recent one, even if it has finished.
+ */
 export interface NamedParents {
   readonly kind: 'newest' | 'all'
-  /** With `all`: whether an ended job still counts, because its results are not here yet. */
+  /** With `all`, whether a finished job is still included because its results have not arrived. */
   counts?(job: string): boolean
 }
 
 /**
- * Finds the jobs that are waited for. They belong to this home; a job that is given by name also
- * belongs to this user.
+ * Resolves the jobs that a job depends on. They must have this home; a job specified by name must
+ * also belong to this user.
  *
- * @throws when there is none; with `all`, a job that is not there counts as over
+ * @throws if a job is not found, except with `all`, which treats a missing job as finished
  */
 export async function resolveDependencies(
   context: Context,
@@ -70,31 +72,28 @@ export async function resolveDependencies(
   names: NamedParents = { kind: 'newest' },
 ): Promise<ResolvedDependencies> {
   const found = new Map<string, ResolvedDependencies[number]>()
-  for (const { kind, job: word, delaySeconds } of dependencies?.list ?? []) {
-    const jobs = kind === 'singleton' ? [''] : await jobsOf(context, word, names)
+  for (const { kind, job: reference, delaySeconds } of dependencies?.list ?? []) {
+    const jobs = kind === 'singleton' ? [''] : await jobsOf(context, reference, names)
     for (const job of jobs) found.set(`${kind} ${job}`, { kind, job, delay_seconds: delaySeconds })
   }
   if (found.size <= parentsMax) return [...found.values()]
   throw usageFailure(
-    `it would wait for ${found.size} jobs, and at most ${parentsMax} are taken; ` +
-      'hand in tasks that belong together as one array',
+    `the job has ${found.size} dependencies, but the limit is ${parentsMax}; submit related ` +
+      'tasks as one array',
   )
 }
 
-/**
- * Finds a job by its id, by the first digits of the id, by the decimal id of the batch commands, or
- * by name.
- */
+/** Finds jobs by id, id prefix, decimal id of the batch commands, or name. */
 async function jobsOf(
   context: Context,
-  word: string,
+  reference: string,
   names: NamedParents,
 ): Promise<readonly string[]> {
-  const decimal = jobOfDecimal(/^[0-9]+/.exec(word)?.[0] ?? '')
-  const isNumber = /^[0-9]+(\[\])?$/.test(word)
+  const decimal = jobOfDecimal(/^[0-9]+/.exec(reference)?.[0] ?? '')
+  const isNumber = /^[0-9]+(\[\])?$/.test(reference)
   const ids = [
     ...(isNumber && decimal ? [decimal] : []),
-    ...(/^[0-9a-f]{4,12}$/.test(word) ? [word] : []),
+    ...(/^[0-9a-f]{4,12}$/.test(reference) ? [reference] : []),
   ]
   for (const id of ids) {
     try {
@@ -103,30 +102,33 @@ async function jobsOf(
       if (!(error instanceof CommandFailure) || error.code === 'unreachable') throw error
     }
   }
-  if (/^[0-9]+[_[]/.test(word)) {
-    throw usageFailure(`${word} is a task: a job waits for whole jobs, or with aftercorr by task`)
+  if (/^[0-9]+[_[]/.test(reference)) {
+    throw usageFailure(
+      `${reference} is a task; a job can depend only on entire jobs, or on corresponding tasks with ` +
+        'aftercorr',
+    )
   }
   if (names.kind === 'all') {
-    return (await ownJobs(context, word))
+    return (await ownJobs(context, reference))
       .filter(({ job, endedEpochMs }) => endedEpochMs === undefined || names.counts?.(job) === true)
       .map(({ job }) => job)
   }
-  const meant = isPattern(word)
-    ? await ownJobs(context, word)
+  const matches = isPattern(reference)
+    ? await ownJobs(context, reference)
     : await context.client().get<readonly JobSummary[]>('/v1/jobs', {
         state: 'all',
         owner: ownKey(context),
-        name: word,
+        name: reference,
         limit: 1,
       })
-  if (meant.length > 0) return meant.map(({ job }) => job)
+  if (matches.length > 0) return matches.map(({ job }) => job)
   throw failure(
     'unknown_job',
-    `you have no job ${word} at this node to wait for; 'gridnode ` + "status' lists the jobs",
+    `dependency ${reference} not found among your jobs at this site; run 'gridnode status' to list them`,
   )
 }
 
-/** This user's jobs with a name, the newest first. The name may contain * and ?. */
+/** Returns the user's jobs with this name, newest first. The name may contain * and ?. */
 export function ownJobs(
   context: Context,
   name: string,

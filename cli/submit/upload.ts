@@ -1,5 +1,5 @@
-// Hands the inputs of a job to the node, as far as it lacks them: large chunks one by one, small
-// ones many in a request.
+// Uploads the input chunks that the daemon does not have yet: large chunks individually, small
+// chunks in bundles.
 
 import { open } from 'node:fs/promises'
 import {
@@ -16,9 +16,9 @@ import { transferText, type LiveLine } from '../base/progress.ts'
 import { changed, readFully, type Snapshot } from './inputs.ts'
 
 const parallelUploads = 8
-const hashesPerQuestion = 4_096
+const hashesPerRequest = 4_096
 
-/** Sends what the node lacks; gives the number of bytes sent. */
+/** Uploads the missing chunks and returns the number of bytes sent. */
 export async function uploadSnapshot(
   snapshot: Snapshot,
   client: Client,
@@ -26,8 +26,8 @@ export async function uploadSnapshot(
 ): Promise<number> {
   const missing = await missingChunks([...snapshot.chunks.keys()], client)
   const lengthOf = (hash: Hash): number => {
-    const place = snapshot.chunks.get(hash)!
-    return place.kind === 'file' ? place.bytes : place.content.length
+    const location = snapshot.chunks.get(hash)!
+    return location.kind === 'file' ? location.bytes : location.content.length
   }
   const total = missing.reduce((sum, hash) => sum + lengthOf(hash), 0)
   let sent = 0
@@ -44,22 +44,22 @@ export async function uploadSnapshot(
   return sent
 }
 
-/** Large chunks alone, small ones many at a time. */
+/** Groups chunks into requests: one per large chunk, and bundles of small chunks. */
 function bundled(hashes: readonly Hash[], lengthOf: (hash: Hash) => number): Hash[][] {
   const loads: Hash[][] = []
-  let [load, room]: [Hash[], number] = [[], 0]
+  let [load, freeBytes]: [Hash[], number] = [[], 0]
   for (const hash of hashes) {
     const length = lengthOf(hash)
     if (length > bundledBytesMax) {
       loads.push([hash])
       continue
     }
-    // Each chunk has a head of less than 16 bytes.
-    room -= length + 16
-    if (room < 0 || load.length === bundleChunksMax) {
+    // Each chunk has a header of less than 16 bytes.
+    freeBytes -= length + 16
+    if (freeBytes < 0 || load.length === bundleChunksMax) {
       load = []
       loads.push(load)
-      room = bundleBytesMax - length - 16
+      freeBytes = bundleBytesMax - length - 16
     }
     load.push(hash)
   }
@@ -77,7 +77,7 @@ async function sendChunks(
     try {
       return await client.put('/v1/chunks', encodeBundle(chunks))
     } catch (error) {
-      // A node that still runs an older version takes them one by one.
+      // A daemon that runs an older version accepts only individual chunks.
       if (!(error instanceof CommandFailure) || error.code !== 'not_found') throw error
     }
   }
@@ -86,23 +86,25 @@ async function sendChunks(
 
 async function missingChunks(hashes: readonly Hash[], client: Client): Promise<Hash[]> {
   const missing: Hash[] = []
-  for (let at = 0; at < hashes.length; at += hashesPerQuestion) {
-    const asked = hashes.slice(at, at + hashesPerQuestion)
-    const answer = await client.post<{ missing: Hash[] }>('/v1/chunks/missing', { hashes: asked })
-    const known = new Set(asked)
-    missing.push(...answer.missing.filter((hash) => known.has(hash)))
+  for (let at = 0; at < hashes.length; at += hashesPerRequest) {
+    const requested = hashes.slice(at, at + hashesPerRequest)
+    const response = await client.post<{ missing: Hash[] }>('/v1/chunks/missing', {
+      hashes: requested,
+    })
+    const known = new Set(requested)
+    missing.push(...response.missing.filter((hash) => known.has(hash)))
   }
   return missing
 }
 
 async function readAgain(hash: Hash, snapshot: Snapshot): Promise<Uint8Array> {
-  const place = snapshot.chunks.get(hash)!
-  if (place.kind === 'memory') return place.content
-  const handle = await open(place.path, 'r')
+  const location = snapshot.chunks.get(hash)!
+  if (location.kind === 'memory') return location.content
+  const handle = await open(location.path, 'r')
   try {
-    const content = Buffer.allocUnsafe(place.bytes)
-    await readFully(handle, content, place.start, place.path)
-    if (sha256Hex(content) !== hash) throw changed(place.path)
+    const content = Buffer.allocUnsafe(location.bytes)
+    await readFully(handle, content, location.start, location.path)
+    if (sha256Hex(content) !== hash) throw changed(location.path)
     return content
   } finally {
     await handle.close()

@@ -1,4 +1,5 @@
-// Reports the submitter's variables and software that a job does not get, or gets only at its home.
+// Reports the submitter's environment variables and software that a job does not receive, or
+// receives only at its home.
 
 import { inheritedVariables } from '../../protocol/scripts/job-environment.ts'
 import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
@@ -7,7 +8,7 @@ import { printable } from '../base/output.ts'
 
 const namesShown = 20
 
-/** @param root the directory that the job sees under its own path; undefined if there is none */
+/** @param root the directory that the job sees under its original path, if any */
 export async function reportVariables(
   terminal: Context['terminal'],
   options: JobOptions,
@@ -18,7 +19,10 @@ export async function reportVariables(
   const lines = [
     ...listed(withheld.secret, (names) => `possible secrets are not sent: ${names}; ${byName}`),
     ...listed(withheld.scheduler, (names) => `scheduler settings not sent: ${names}; ${byName}`),
-    ...listed(withheld.unfit, (names) => `variables too large or misnamed, not sent: ${names}`),
+    ...listed(
+      withheld.unfit,
+      (names) => `variables not sent (too large or invalid name): ${names}`,
+    ),
     ...(options.place === 'home' ? [] : softwareNotes(sent, root)),
   ]
   if (lines.length === 0) return
@@ -32,7 +36,7 @@ function softwareNotes(sent: ReadonlyMap<string, string>, root: string | undefin
     .filter(
       (module) => module !== '' && !defaults.some((one) => `${module}/`.startsWith(`${one}/`)),
     )
-  // Many logins activate the base environment of conda, whatever the job needs.
+  // Many login shells activate conda's base environment regardless of what the job needs.
   const conda = sent.get('CONDA_DEFAULT_ENV') === 'base' ? undefined : sent.get('CONDA_PREFIX')
   const outside = [sent.get('VIRTUAL_ENV'), conda]
     .filter((path) => path !== undefined && path !== '')
