@@ -1,4 +1,4 @@
-// Reads files of private documents, and finds out which ledgers have opened them.
+// Reads files of private documents and reports those that no ledger commits to.
 //
 // Invariant: the number of documents is bounded.
 
@@ -13,7 +13,7 @@ import { openDocuments } from '../../protocol/rules/audit/documents.ts'
 
 const documentsMax = 100_000
 
-/** Throws when a file cannot be read, or has more than fits into memory. */
+/** Throws if a file cannot be read or the number of documents exceeds the limit. */
 export async function readDocumentFiles(
   paths: readonly string[],
   signal?: AbortSignal,
@@ -23,7 +23,7 @@ export async function readDocumentFiles(
     const file = createReadStream(path, signal && { signal })
     for await (const { number, read } of documentLines(file)) {
       if (lines.length >= documentsMax) {
-        throw new Error(`more than ${documentsMax} documents; give them in several runs`)
+        throw new Error(`more than ${documentsMax} documents; verify them in several runs`)
       }
       lines.push({ path, number, read })
     }
@@ -37,10 +37,10 @@ export async function readDocumentFiles(
         const { read, path, number } = line
         const detail =
           'detail' in read
-            ? `is no document: ${read.detail}`
+            ? `invalid document: ${read.detail}`
             : opened.has(read.hash)
               ? undefined
-              : `a ${read.kind} document that no entry of these ledgers commits to`
+              : `no entry in these ledgers commits to this ${read.kind} document`
         if (detail === undefined) return []
         const text = `line ${number}: ${detail}`
         return [

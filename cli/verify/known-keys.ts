@@ -1,7 +1,7 @@
-// Finds the keys of a federation's sites in exported ledgers. Replays only the statements that name
-// keys, and opens each under the key that may sign it.
+// Extracts the keys of a federation's sites from exported ledgers. Only the statements that define
+// keys have their signatures verified, each against the key authorized to sign it.
 //
-// Invariant: a ledger that does not fit its signed checkpoint gives no keys.
+// Invariant: a ledger that does not match its signed checkpoint yields no keys.
 
 import { bundlesOf } from '../../protocol/accounting/verify/bundles.ts'
 import type { LogFiles } from '../../protocol/accounting/verify/log-files.ts'
@@ -15,7 +15,7 @@ import type { EvidenceContext } from '../../protocol/rules/ledger/evidence.ts'
 import { logOrigin, parseStatement } from '../../protocol/rules/ledger/statement.ts'
 import type { MemberKeys } from '../../protocol/rules/ledger/tables.ts'
 
-/** The signers of all others follow from these statements alone. */
+/** These statements alone determine the signing keys of all other statements. */
 const keyKinds: ReadonlySet<string> = new Set(['federation', 'genesis', 'key', 'policy'])
 const checkKeyKinds: SignatureCheck = (sealed, verifier) =>
   !keyKinds.has(sealed.kind) || checkNow(sealed, verifier)
@@ -25,7 +25,7 @@ export interface KnownKeys extends EvidenceContext {
   readonly sites: readonly SiteName[]
 }
 
-/** Throws an Error that says which ledger cannot be used, and why. */
+/** Throws an error that names the unusable ledger and the reason. */
 export async function keysFrom(
   inputs: readonly LogFiles[],
   signal?: AbortSignal,
@@ -37,7 +37,9 @@ export async function keysFrom(
   const members = new Map<SiteName, MemberKeys>()
   for (const log of logs) {
     if (log.federation !== first.federation) {
-      throw new Error(`the ledgers of ${first.site} and ${log.site} are of two federations`)
+      throw new Error(
+        `the ledgers of ${first.site} and ${log.site} belong to different federations`,
+      )
     }
     for (const [site, keys] of log.members) {
       const known = members.get(site)
@@ -74,20 +76,21 @@ async function keysOfLog(files: LogFiles, signal: AbortSignal | undefined) {
     }
   }
   const summary = replay.summary()
-  if (!summary || !founder) throw new Error(`${files.name}: its first entries open no ledger`)
+  if (!summary || !founder)
+    throw new Error(`${files.name}: the first entries are not a valid start of a ledger`)
   const { federation, epoch, members } = summary
   const name = logOrigin(site, federation, epoch)
   const isSigned =
     checkpoint.origin === name &&
     verifyNote(note, { name, publicKey: fromHex(summary.logKey) ?? new Uint8Array() })
   if (!isSigned || !sameBytes(replay.head().root, checkpoint.rootHash)) {
-    throw new Error(`${files.name} is not what its checkpoint commits to; see gridnode verify`)
+    throw new Error(`${files.name} does not match its checkpoint; run gridnode verify for details`)
   }
   return { site, federation, founder, members }
 }
 
 function founderIn(entry: Uint8Array): SiteName | undefined {
   const parsed = parseStatement(Buffer.from(entry).toString('utf8'))
-  const said = parsed.ok ? parsed.value.statement : undefined
-  return said?.kind === 'federation' ? said.founder : undefined
+  const statement = parsed.ok ? parsed.value.statement : undefined
+  return statement?.kind === 'federation' ? statement.founder : undefined
 }

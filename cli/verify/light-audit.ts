@@ -1,10 +1,10 @@
-// Audits one counterparty from the last reconciliation on. At that time both sites had the same
-// accounts, so only the statements between them since then are compared. A proof of a few hashes
-// links the rest of the log with the head that the site has shown before.
+// Audits one counterparty since the last reconciliation. Both sites agreed on their balances then,
+// so only the statements exchanged since are compared. A short consistency proof links the rest of
+// the ledger to the head that the site presented earlier.
 //
-// Invariants: every entry that counts is proven to be under the head that the site shows now. That
-// head is proven to continue the one that this site has cosigned. The work grows with the entries
-// since the reconciliation, not with the log.
+// Invariants: every entry that is used has an inclusion proof against the site's current head. That
+// head is proven consistent with the one that this site cosigned. The cost depends on the number of
+// entries since the reconciliation, not on the length of the ledger.
 
 import { bundlesOf } from '../../protocol/accounting/verify/bundles.ts'
 import type { LogFiles } from '../../protocol/accounting/verify/log-files.ts'
@@ -31,7 +31,7 @@ import { parseTlogProof, verifyTlogProof } from '../../protocol/base/tlog-proof.
 import { parseStatement, type PlacedStatement } from '../../protocol/rules/ledger/statement.ts'
 import { directionKey } from '../../protocol/rules/ledger/tables.ts'
 
-/** What this site knows of the other one. */
+/** This site's stored information about the counterparty. */
 export interface KnownPair {
   readonly own: SiteName
   readonly site: SiteName
@@ -44,27 +44,27 @@ export interface KnownPair {
 
 export interface LightParts {
   readonly pair: KnownPair
-  /** The entries of our own log from an index on. */
+  /** Yields the entries of the local ledger, starting at an index. */
   own(from: number): AsyncIterable<{ readonly index: number; readonly note: string }>
   readonly files: LogFiles
-  /** The tlog-proof of one of our statements, if we have it. */
+  /** Returns the tlog-proof of a local statement, if one is stored. */
   receipt(sid: string): Promise<string | undefined>
 }
 
 export interface LightReport {
   readonly verdict: 'holds' | 'broken' | 'unusable'
   readonly site: SiteName
-  /** The size of its log, and how many of its entries were read. */
+  /** The size of the counterparty's ledger; `read` is the number of its entries that were read. */
   readonly size: number
   readonly read: number
-  /** Statements between the two sites since then that are in both logs. */
+  /** Number of statements since the reconciliation that are in both ledgers. */
   readonly compared: number
-  /** Statements that are in only one of the two logs. */
+  /** Number of statements in transit, which are in only one of the two ledgers. */
   readonly underWay: number
   readonly receipts: number
-  /** Whether its head is proven to continue the one that we have cosigned. */
+  /** Whether the counterparty's head is proven consistent with the one that this site cosigned. */
   readonly linked: boolean
-  /** The entry of the reconciliation in our own log; undefined: from the beginning. */
+  /** Index of the reconciliation in the local ledger; undefined if there has been none. */
   readonly since: number | undefined
   readonly findings: readonly string[]
 }
@@ -103,19 +103,19 @@ export async function lightAudit(parts: LightParts): Promise<LightReport> {
   const { head } = result
   const { size } = head.checkpoint
   const tree = openTreeFiles(files, size)
-  const linked = await checkShown(pair, head, tree, findings)
+  const linked = await checkHead(pair, head, tree, findings)
   if (findings.length > 0) return report({ size })
   const theirs = await peerSince(parts, { head, tree, offer: ours.offer }, findings)
   if (findings.length > 0) return report({ size, read: theirs.read, linked })
-  // Statements that were issued here while the other log was read.
+  // Local statements that were recorded while the other ledger was being read.
   const newer = await placedOf(parts, ours.next)
   const compared = compare(pair, { ours, newer, theirs: theirs.since }, findings)
   const receipts = await checkReceipts(parts, ours.since, theirs.since, findings)
   return report({ size, read: theirs.read, linked, receipts, ...compared })
 }
 
-/** Checks that the head is signed, and continues the one that we have cosigned. */
-async function checkShown(
+/** Verifies that the head is signed and is consistent with the one that this site cosigned. */
+async function checkHead(
   pair: KnownPair,
   { checkpoint, note }: LogHead,
   tree: TreeFiles,
@@ -123,7 +123,7 @@ async function checkShown(
 ): Promise<boolean> {
   const { origin, size, rootHash } = checkpoint
   if (origin !== pair.origin) {
-    findings.push(`it shows a head of ${origin}, expected ${pair.origin}`)
+    findings.push(`its head has origin ${origin}, expected ${pair.origin}`)
     return false
   }
   if (!verifyNote(note, { name: origin, publicKey: fromHex(pair.logKey) ?? new Uint8Array() })) {
@@ -133,7 +133,7 @@ async function checkShown(
   const { head } = pair
   if (!head) return false
   if (head.size > size) {
-    findings.push(`it shows a head of ${size} entries and has shown one of ${head.size} before`)
+    findings.push(`its head has ${size} entries, but an earlier head had ${head.size}`)
     return false
   }
   const proof = await tree.withNodes((nodeAt) => consistencyProof(head.size, size, nodeAt))
@@ -149,17 +149,17 @@ async function checkShown(
     })
   if (!continues) {
     findings.push(
-      `its head of ${size} entries does not continue the one of ${head.size} that this ` +
-        'site has cosigned',
+      `its head of ${size} entries is inconsistent with the head of ${head.size} entries that ` +
+        'this site cosigned',
     )
   }
   return continues === true
 }
 
 interface OwnSince {
-  /** After the offer of the reconciliation. */
+  /** The statements after the reconciliation offer. */
   readonly since: readonly Placed[]
-  /** The sid of that offer; '' to begin with the first entry. */
+  /** The sid of that offer, or '' to start at the first entry. */
   readonly offer: string
   readonly next: number
 }
@@ -184,7 +184,7 @@ async function ownSince(parts: LightParts): Promise<OwnSince> {
   }
 }
 
-/** The statements between the two sites in our own log, from an index on. */
+/** Returns the statements between the two sites in the local ledger, starting at an index. */
 async function placedOf(parts: LightParts, from: number): Promise<Placed[]> {
   const found: Placed[] = []
   for await (const { index, note } of parts.own(from)) {
@@ -205,8 +205,7 @@ function placedIn({ own, site }: KnownPair, index: number, note: string): Placed
 }
 
 /**
- * The entries of the other log, from the newest back to the offer. Each bundle is proven to be in
- * the tree.
+ * Reads the counterparty's ledger backwards to the offer, verifying the inclusion of each bundle.
  */
 async function peerSince(
   { pair, files }: LightParts,
@@ -229,14 +228,14 @@ async function peerSince(
     const { value: bundle } = await bundlesOf(files, size, first).next()
     if (bundle?.kind !== 'entries') {
       findings.push(
-        `its entries from ${first} on cannot be read, and the reconciliation lies ` +
-          `before them${bundle ? `: ${bundle.detail}` : ''}`,
+        `cannot read its entries starting at ${first}, which are needed to reach the ` +
+          `reconciliation${bundle ? `: ${bundle.detail}` : ''}`,
       )
       break
     }
     if (!(await isProven(tree, head, { first, entries: bundle.entries }))) {
       const last = first + bundle.entries.length - 1
-      findings.push(`its entries ${first} to ${last} are not those that its head commits to`)
+      findings.push(`its entries ${first} to ${last} do not match its head`)
       break
     }
     read += bundle.entries.length
@@ -249,12 +248,17 @@ async function peerSince(
     if (at >= 0) return { since: found, read }
   }
   if (findings.length === 0 && offer !== '') {
-    findings.push(`its log has no reconciliation ${offer.slice(0, 16)}, which stands in ours`)
+    findings.push(
+      `its ledger lacks reconciliation ${offer.slice(0, 16)}, which is in the local ledger`,
+    )
   }
   return { since: found, read }
 }
 
-/** One path proves a whole bundle: the other hashes in it are computed from the entries. */
+/**
+ * Verifies a bundle with one inclusion proof; the hashes within the bundle are computed from its
+ * entries.
+ */
 async function isProven(
   tree: TreeFiles,
   { checkpoint: { size, rootHash } }: LogHead,
@@ -303,12 +307,14 @@ function compare(
     if (other?.sid === sid) compared += 1
     else if (other) {
       findings.push(
-        `statement ${statement.n} of ${statement.from} is ${other.sid.slice(0, 16)} in ` +
-          `its log (entry ${other.index}), in ours ${sid.slice(0, 16)}`,
+        `statement ${statement.n} of ${statement.from} is ${other.sid.slice(0, 16)} in its ` +
+          `ledger (entry ${other.index}), but ${sid.slice(0, 16)} in the local ledger`,
       )
     } else if (statement.from === own || newer.some((one) => one.sid === sid)) underWay += 1
     else {
-      findings.push(`its log lacks its own statement ${statement.n} to ${own}, ${statement.kind}`)
+      findings.push(
+        `its ledger lacks its own statement ${statement.n} to ${own}, ${statement.kind}`,
+      )
     }
   }
   for (const [number, { statement, index }] of there) {
@@ -316,14 +322,15 @@ function compare(
     if (statement.from === site) underWay += 1
     else {
       findings.push(
-        `its log has at entry ${index} a statement ${statement.n} of ${own} that ours ` + 'has not',
+        `its entry ${index} is statement ${statement.n} of ${own}, which is not in the local ` +
+          'ledger',
       )
     }
   }
   return { compared, underWay }
 }
 
-/** Checks that our receipts name the places where the other log has the statements. */
+/** Verifies that the local receipts match the positions of the statements in the other ledger. */
 async function checkReceipts(
   { pair, receipt }: LightParts,
   ours: readonly Placed[],
@@ -344,8 +351,9 @@ async function checkReceipts(
     }
     const index = there.get(sid)
     findings.push(
-      `it has given a receipt for statement ${statement.n} of ${pair.own} at entry ` +
-        `${proven.value.index}; its log has it ${index === undefined ? 'nowhere' : `at ${index}`}`,
+      `it issued a receipt for statement ${statement.n} of ${pair.own} at entry ` +
+        `${proven.value.index}, but the statement is ` +
+        `${index === undefined ? 'not in its ledger' : `at entry ${index}`}`,
     )
   }
   return count

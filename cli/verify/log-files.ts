@@ -1,4 +1,4 @@
-// Finds exported ledgers, and reads their files.
+// Finds exported ledgers and reads their files.
 
 import { open, readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -8,7 +8,7 @@ export function directoryFiles(directory: string): LogFiles {
   return {
     name: directory,
     async read(path, bytesMax) {
-      const file = await open(join(directory, path)).catch(nothingThere)
+      const file = await open(join(directory, path)).catch(ignoreMissing)
       if (!file) return undefined
       try {
         const bytes = Buffer.allocUnsafe(Math.min(bytesMax, (await file.stat()).size) + 1)
@@ -26,8 +26,8 @@ export function directoryFiles(directory: string): LogFiles {
 }
 
 /**
- * Finds the exported ledgers under the given paths: each path that has a checkpoint, else its
- * subdirectories that have one. A path without any is returned itself.
+ * Finds the exported ledgers under the given paths: the path itself if it has a checkpoint,
+ * otherwise its subdirectories that have one. A path without any ledger is returned as is.
  */
 export async function findLogs(paths: readonly string[]): Promise<LogFiles[]> {
   const found: LogFiles[] = []
@@ -51,17 +51,17 @@ async function absenceOf(path: string): Promise<{ readonly absence?: string }> {
     if ((await stat(path)).isDirectory()) return {}
     return {
       absence:
-        'it is a file; expected the directory that `gridnode ledger export DIR` wrote, ' +
-        'unpacked if it came as one file',
+        'it is a file; expected a directory written by `gridnode ledger export DIR` (unpack ' +
+        'it first if it is an archive)',
     }
   } catch (error) {
     const code = error instanceof Error && 'code' in error ? error.code : ''
-    if (code === 'ENOENT') return { absence: 'there is nothing of that name' }
+    if (code === 'ENOENT') return { absence: 'no such file or directory' }
     throw error
   }
 }
 
-function nothingThere(error: unknown): undefined {
+function ignoreMissing(error: unknown): undefined {
   const code = error instanceof Error && 'code' in error ? error.code : ''
   if (code === 'ENOENT' || code === 'ENOTDIR') return undefined
   throw error

@@ -1,4 +1,4 @@
-// Prints the result of a verification: ledgers, pairs, faults with their first causes, open holds,
+// Formats a verification report: ledgers, pairs, errors with their root causes, open credit holds,
 // and the verdict.
 
 import { findingText, firstCauses } from '../../protocol/accounting/verify/report.ts'
@@ -10,7 +10,9 @@ import { instant, plural, printable, table } from '../base/output.ts'
 
 const shownMax = 50
 
-/** `all`: every fault and hold. Otherwise the first causes, and the first holds of many. */
+/**
+ * With `all`, lists every error and credit hold; otherwise only root causes and the first holds.
+ */
 export function reportText(context: Context, report: VerifyReport, all: boolean): string {
   const { style, terminal } = context
   const layout = { width: terminal.out.columns(), style }
@@ -20,7 +22,7 @@ export function reportText(context: Context, report: VerifyReport, all: boolean)
   if (report.pairs.length > 0) parts.push(pairsText(report, layout))
   const findings = findingLines(report, all)
   const lines = [
-    ...report.unusable.map(({ path, detail }) => `${path} is no ledger: ${detail}`),
+    ...report.unusable.map(({ path, detail }) => `${path} is not a ledger: ${detail}`),
     ...findings,
     ...holdLines(report, all),
     ...report.grants.map((grant) => {
@@ -28,14 +30,14 @@ export function reportText(context: Context, report: VerifyReport, all: boolean)
       const rest = report.asOfEpochMs > grant.untilEpochMs ? 'expired' : 'free'
       return (
         `allocation ${grant.name} of ${grant.grantee} by ${grant.authority}: ` +
-        `${formatCredits(grant.amount)}, spent ${formatCredits(grant.spent)}, held ` +
+        `${formatCredits(grant.amount)}, spent ${formatCredits(grant.spent)}, reserved ` +
         `${formatCredits(grant.held)}, ${rest} ${formatCredits(free)}`
       )
     }),
     ...(report.documents.given === 0
       ? []
       : [
-          `${plural(report.documents.given, 'document')} given, ` +
+          `${plural(report.documents.given, 'document')} supplied, ` +
             `${plural(report.documents.opened, 'commitment')} opened`,
         ]),
     ...report.notes.map((note) => `note: ${note}`),
@@ -52,7 +54,7 @@ function logsText(report: VerifyReport, layout: Parameters<typeof table>[2]): st
     [
       { title: 'LEDGER OF', shrinkTo: 10 },
       { title: 'ENTRIES', align: 'right' },
-      { title: 'FAULTS', align: 'right' },
+      { title: 'ERRORS', align: 'right' },
       { title: 'NEWEST ENTRY' },
       { title: 'ROOT HASH', shrinkTo: 12 },
     ],
@@ -67,28 +69,26 @@ function logsText(report: VerifyReport, layout: Parameters<typeof table>[2]): st
   )
 }
 
-/** The first causes, each with the number of faults that follow from it; or all faults. */
+/** Lists the root causes with the number of errors that each one caused, or all errors. */
 function findingLines({ findings, findingsMore }: VerifyReport, all: boolean): string[] {
   const shown = all
     ? findings.map((finding) => ({ finding, following: 0 }))
     : firstCauses({ findings })
   const lines = shown.slice(0, all ? shown.length : shownMax).map(({ finding, following }) => {
     const text = findingText(finding)
-    if (all) return finding.cause === undefined ? text : `${text}; follows from ${finding.cause}`
+    if (all) return finding.cause === undefined ? text : `${text}; caused by ${finding.cause}`
     if (following === 0) return text
-    return `${text}; ${
-      following === 1 ? 'one more fault follows' : `${following} more faults follow`
-    }`
+    return `${text}; causes ${plural(following, 'more error')}`
   })
   const left = shown.length - lines.length + findingsMore
-  if (left > 0) lines.push(`and ${plural(left, 'more fault')}: see them with --all`)
+  if (left > 0) lines.push(`and ${plural(left, 'more error')}; use --all to list them`)
   return lines
 }
 
 function holdLines({ openHolds, asOfEpochMs }: VerifyReport, all: boolean): string[] {
   const max = all ? openHolds.length : shownMax
   const lines = openHolds.slice(0, max).map((hold) => {
-    const what = hold.state === 'asked' ? 'was asked to hold' : 'holds'
+    const what = hold.state === 'asked' ? 'was asked to reserve' : 'reserves'
     const due = hold.pastDue ? 'past due since' : 'until'
     const claimed =
       hold.claimed > hold.accepted ? `, ${formatCredits(hold.claimed - hold.accepted)} claimed` : ''
@@ -100,7 +100,7 @@ function holdLines({ openHolds, asOfEpochMs }: VerifyReport, all: boolean): stri
     )
   })
   const left = openHolds.length - lines.length
-  if (left > 0) lines.push(`and ${plural(left, 'more open hold')}: see them with --all`)
+  if (left > 0) lines.push(`and ${plural(left, 'more open credit hold')}; use --all to list them`)
   if (openHolds.length > 0) lines.push(`ages are as of ${instant(asOfEpochMs)}, the newest entry`)
   return lines
 }
@@ -110,9 +110,7 @@ function hanging(text: string, width: number): string {
   return [first, ...more.map((line) => `  ${line}`)].map((line) => `${line}\n`).join('')
 }
 
-/**
- * If the table is too wide, times have no year and seconds. Otherwise they would be cut anywhere.
- */
+/** If the table is too wide, omits the year and seconds from times rather than truncating them. */
 function pairsText(report: VerifyReport, layout: Parameters<typeof table>[2]): string {
   const text = pairsTable(report, layout, instant)
   return !text.includes('…')
@@ -127,7 +125,7 @@ function pairsTable(
 ): string {
   const amount = (value: bigint): string => formatCredits(value).replace(' cr', '')
   const { pairs } = report
-  // Columns with only zeros are left out.
+  // Columns that contain only zeros are omitted.
   const sums = (
     [
       ['DISPUTED', (pair) => pair.disputed],
@@ -164,7 +162,7 @@ function pairsTable(
 
 function verdictText(context: Context, report: VerifyReport, shown: number): string {
   const { style } = context
-  const faults = report.findings.length + report.findingsMore
+  const errors = report.findings.length + report.findingsMore
   const entries = report.logs.reduce((sum, log) => sum + log.entries, 0)
   switch (report.verdict) {
     case 'holds':
@@ -179,11 +177,10 @@ function verdictText(context: Context, report: VerifyReport, shown: number): str
       )
     case 'broken':
       return (
-        `${style.red('something does not hold')}: ` +
-        `${plural(faults, 'fault')}, ` +
-        `${shown < faults ? 'the first causes above, all with --all' : 'listed above'}\n`
+        `${style.red('verification failed')}: ${plural(errors, 'error')}, ` +
+        `${shown < errors ? 'root causes listed above; use --all to list all' : 'listed above'}\n`
       )
     case 'unusable':
-      return `${style.red('nothing can be said')}: an input is no ledger\n`
+      return `${style.red('cannot verify')}: an input is not a ledger\n`
   }
 }

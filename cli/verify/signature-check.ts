@@ -1,10 +1,10 @@
-// Checks signatures in the audit's threads, by libsodium, which is twice as fast as the OpenSSL of
-// Node.
+// Verifies signatures in the audit's worker threads with libsodium, which is twice as fast as
+// Node's OpenSSL.
 //
-// Invariants: the key has passed `checkPublicKey`. So every signature that libsodium accepts
-// (cofactorless, S < L, R compared byte for byte, no R of small order) is also accepted by
-// protocol/base/crypto.ts. If libsodium refuses one, `verify` decides. So both ways give the same
-// result, and `verify` alone decides where libsodium cannot be loaded.
+// Invariants: the key has passed `checkPublicKey`, so every signature that libsodium accepts
+// (cofactorless, S < L, R compared bytewise, no R of small order) is also accepted by
+// protocol/base/crypto.ts. If libsodium rejects a signature or cannot be loaded, `verify` decides.
+// The result is therefore always the same as that of `verify`.
 
 import type { Signed } from '../../protocol/accounting/verify/signature-batch.ts'
 import { checkPublicKey, toHex, verify } from '../../protocol/base/crypto.ts'
@@ -16,15 +16,15 @@ const sodium = await import('sodium-native').then(
 )
 
 const keysMax = 4_096
-/** Whether a key may sign, by its hexadecimal digits. */
+/** Caches the result of `checkPublicKey`, by hexadecimal key. */
 const soundKeys = new Map<string, boolean>()
 
-/** The result of `verify` in protocol/base/crypto.ts, but faster for valid signatures. */
+/** Equivalent to `verify` in protocol/base/crypto.ts, but faster for valid signatures. */
 export function isSigned({ publicKey, message, signature }: Signed): boolean {
   return isQuickYes({ publicKey, message, signature }) || verify(publicKey, message, signature)
 }
 
-/** True only if `verify` accepts it, too. False means nothing. */
+/** Returns true only if `verify` would accept the signature. False is inconclusive. */
 export function isQuickYes({ publicKey, message, signature }: Signed): boolean {
   if (!sodium || signature.length !== 64 || !isSound(publicKey)) return false
   return sodium.crypto_sign_verify_detached(
@@ -45,7 +45,7 @@ function isSound(publicKey: Uint8Array): boolean {
   return sound
 }
 
-/** The same bytes as a Buffer, which libsodium's binding needs. */
+/** Wraps the bytes in a Buffer without copying, as the libsodium binding requires. */
 function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
 }

@@ -1,8 +1,8 @@
-// Checks signatures in as many threads as there are cores. For a few signatures it starts none, and
-// checks them here.
+// Verifies signatures in one worker thread per core, or on the calling thread if there are only a
+// few.
 //
-// Invariants: every batch is answered, or its promise fails. After `close` no thread runs. The
-// caller limits how many batches wait at the same time.
+// Invariants: the promise of every batch settles. No thread runs after `close`. The caller limits
+// the number of pending batches.
 
 import { availableParallelism } from 'node:os'
 import { Worker } from 'node:worker_threads'
@@ -13,10 +13,13 @@ import {
 } from '../../protocol/accounting/verify/signature-batch.ts'
 import type { BatchRequest, BatchResponse } from './signature-worker.ts'
 
-/** Starting a thread takes as long as a few hundred signatures. */
+/** Starting a thread takes as long as verifying a few hundred signatures. */
 const signaturesWorthThreads = 2_048
 
-/** The number of threads for about so many signatures: none for a few, else one for each core. */
+/**
+ * Returns the thread count for an estimated number of signatures: 0 for a few, otherwise one per
+ * core.
+ */
 export function threadsFor(signatures: number): number {
   return signatures < signaturesWorthThreads ? 0 : availableParallelism()
 }
@@ -63,7 +66,7 @@ function openThread(): Thread {
   worker.on('error', (error) => {
     end(error instanceof Error ? error : new Error('a signature thread failed', { cause: error }))
   })
-  const over = (): void => end(new Error('a signature thread has ended'))
+  const over = (): void => end(new Error('a signature thread exited'))
   worker.on('exit', over)
   return {
     load: () => waiting.size,
@@ -76,7 +79,7 @@ function openThread(): Thread {
       })
     },
     close() {
-      // Its answer may still be on its way.
+      // Rejects the pending batches, whose responses may still be in transit.
       over()
       return worker.terminate()
     },

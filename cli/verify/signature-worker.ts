@@ -1,5 +1,4 @@
-// One thread of the signature pool. It takes batches, checks each signature, and answers with a
-// byte for each.
+// A worker thread of the signature pool. It verifies each batch and returns one byte per signature.
 
 import { parentPort } from 'node:worker_threads'
 import { signedIn, type SignatureBatch } from '../../protocol/accounting/verify/signature-batch.ts'
@@ -17,6 +16,6 @@ export interface BatchResponse {
 
 parentPort?.on('message', ({ id, batch }: BatchRequest) => {
   const verdicts = Uint8Array.from(signedIn(batch), (one) => (isSigned(one) ? 1 : 0))
-  const answer: BatchResponse = { id, verdicts }
-  parentPort?.postMessage(answer)
+  const response: BatchResponse = { id, verdicts }
+  parentPort?.postMessage(response)
 })

@@ -1,8 +1,8 @@
-// Types for the one function of libsodium that is used here. The package has none.
+// Declares the one libsodium function in use, because the package has no types.
 
 declare module 'sodium-native' {
   const sodium: {
-    /** Throws when a buffer has the wrong length. */
+    /** Throws if a buffer has the wrong length. */
     crypto_sign_verify_detached(signature: Buffer, message: Buffer, publicKey: Buffer): boolean
   }
   export = sodium

@@ -1,9 +1,9 @@
-// Keeps a table that may grow with the log in bounded memory. Live records, and those that were
-// used last, are in memory. The others are in a temporary file until an entry names them again.
+// Stores a table that grows with the ledger in bounded memory. Live and recently used records are
+// in memory. The others are spilled to a temporary file until an entry refers to them again.
 //
-// Invariants: memory has the live records, at most `recordsMax` others, and one table of offsets of
-// a fixed size. A read returns what was written last, wherever it is. The file has no name once it
-// is open, so nothing is left behind, however the program ends.
+// Invariants: memory contains the live records, at most `recordsMax` others, and one fixed-size
+// offset table. A read returns the most recent write, wherever it is stored. The file is unlinked
+// as soon as it is opened, so it is removed even after a crash.
 
 import { closeSync, openSync, readSync, unlinkSync, writeSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -14,12 +14,12 @@ import { pack, unpack } from '../../protocol/base/record.ts'
 import type { Records } from '../../protocol/rules/audit/replay-tables.ts'
 
 export interface DiskSpill extends Spill {
-  /** How many bytes were written to the disk. */
+  /** Returns the number of bytes written to disk. */
   spilledBytes(): number
 }
 
 export interface SpillOptions {
-  /** How many dead records of one table stay in memory. */
+  /** Maximum number of dead records per table that stay in memory. */
   readonly recordsMax?: number
   readonly directory?: string
 }
@@ -47,13 +47,12 @@ function spilledRecords(
   recordsMax: number,
 ): Records {
   const live = new Map<string, unknown>()
-  // Two generations: a record that is used moves to the young one. The old one leaves memory as a
-  // whole.
+  // Two generations: an access moves a record to the young one, and the old one is evicted at once.
   let young = new Map<string, unknown>()
   let old = new Map<string, unknown>()
-  /** Records of both generations that the file has in their newest state. */
+  /** Keys in either generation whose latest value is already in the file. */
   const clean = new Set<string>()
-  const keep = (key: string, value: unknown): void => {
+  const cache = (key: string, value: unknown): void => {
     young.set(key, value)
     if (young.size * 2 < recordsMax) return
     const leaving: (readonly [string, unknown])[] = []
@@ -71,25 +70,25 @@ function spilledRecords(
       if (found !== undefined) return found
       const older = old.get(key)
       if (older !== undefined) {
-        keep(key, older)
+        cache(key, older)
         return older
       }
       const text = file.read(key)
       if (text === undefined) return undefined
       const value = unpack(text)
       clean.add(key)
-      keep(key, value)
+      cache(key, value)
       return value
     },
     set(key, value) {
       if (!isDead(value)) return live.set(key, value)
       live.delete(key)
       clean.delete(key)
-      keep(key, value)
+      cache(key, value)
       return value
     },
     delete(key) {
-      assert(live.delete(key), 'a record that has ended is not removed')
+      assert(live.delete(key), 'only live records are deleted')
     },
     entries: () => live.entries(),
     *all() {
@@ -105,9 +104,9 @@ function spilledRecords(
 
 interface SpillFile {
   write(records: readonly (readonly [string, unknown])[]): void
-  /** The value that was written last under `key`. */
+  /** Returns the value most recently written for `key`. */
   read(key: string): string | undefined
-  /** Each key once, with its newest value. Needs memory for the keys. */
+  /** Yields each key once, with its latest value. Loads all keys into memory. */
   newest(): Iterable<readonly [string, string]>
   size(): number
   close(): void
@@ -116,7 +115,7 @@ interface SpillFile {
 interface SpilledRecord {
   readonly key: string
   readonly text: string
-  /** The offset of the record before it in its bucket. */
+  /** Offset of the previous record in the same bucket. */
   readonly before: number
   readonly bytes: number
 }
@@ -126,8 +125,8 @@ const headerBytes = 16
 const firstReadBytes = 2_048
 
 /**
- * A file of records, each with the offset of the one before it in its bucket. The offset of each
- * bucket's newest record is in memory.
+ * Opens an append-only file in which each record links to the previous one in its bucket. The
+ * offset of each bucket's latest record is in memory.
  */
 function openSpillFile(directory: string): SpillFile {
   let descriptor = -1
@@ -201,13 +200,13 @@ function openSpillFile(directory: string): SpillFile {
   }
 }
 
-/** Gives the files of one process different names. */
+/** Sequence number for unique file names within a process. */
 let spillFiles = 0
 
 function readFully(descriptor: number, bytes: Buffer, position: number): void {
   for (let at = 0; at < bytes.length;) {
     const read = readSync(descriptor, bytes, at, bytes.length - at, position + at)
-    assert(read > 0, 'the temporary file holds what was written to it')
+    assert(read > 0, 'the temporary file contains everything written to it')
     at += read
   }
 }

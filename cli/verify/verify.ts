@@ -1,5 +1,5 @@
-// Verifies ledgers with what a whole machine has: threads for the signatures, and the disk for
-// records that need not be in memory. What is checked is in protocol/accounting/verify/.
+// Verifies ledgers with worker threads for the signatures and a temporary file for inactive
+// records. The checks are in protocol/accounting/verify/.
 
 import type { LogFiles } from '../../protocol/accounting/verify/log-files.ts'
 import {
@@ -11,8 +11,8 @@ import { openSignaturePool, threadsFor } from './signature-pool.ts'
 import { openSpill } from './spilled-records.ts'
 
 /**
- * @param options `threads`: for signatures, 0 for none; by default it depends on the size of the
- * logs
+ * @param options `threads` is the number of signature threads; the default depends on the ledger
+ * size
  */
 export function verifyLogs(
   inputs: readonly LogFiles[],
