@@ -1,4 +1,4 @@
-// `gridnode account`: the user's name at a site, and the keys by which the site knows them.
+// `gridnode account`: shows the user's name and allowance at a site, and manages their keys.
 
 import { hostname } from 'node:os'
 import { resolve } from 'node:path'
@@ -26,41 +26,41 @@ export const account: Command = {
     'claim @SITE --ssh FILE',
   ],
   about:
-    'Shows who you are at a site, what you may still spend, and the keys by which it knows you. ' +
-    'Nobody signs up: the first command makes a key, and the login of the machine proves that it ' +
-    'is yours. All keys of one person control the same jobs. An SSH key that you add can vouch ' +
-    'for you from other machines and at other sites.',
+    'Shows your user name, remaining allowance and registered keys at a site. No sign-up is ' +
+    'required: your first command generates a key, which is verified through your login on ' +
+    'this machine. All keys of a user control the same jobs. An SSH key added to your account ' +
+    'can authorize new keys on other machines and at other sites.',
   options: {
     ssh: {
       kind: 'value',
       value: 'FILE',
-      help: 'with claim: the SSH key that vouches (its .pub file will do with an agent)',
+      help: 'claim: the authorizing SSH key (or its .pub file, with an agent)',
     },
   },
   examples: [
-    ['gridnode account', 'who you are here'],
-    ['gridnode account keys add ~/.ssh/id_ed25519.pub', 'let this SSH key vouch for further keys'],
-    ['gridnode account claim @a.example --ssh ~/.ssh/id_ed25519', 'be known at a.example, too'],
-    ['gridnode account keys remove 5f3c', 'take back a key that was lost or stolen'],
+    ['gridnode account', 'show your account at this site'],
+    ['gridnode account keys add ~/.ssh/id_ed25519.pub', 'allow this SSH key to authorize new keys'],
+    ['gridnode account claim @a.example --ssh ~/.ssh/id_ed25519', 'register your key at a.example'],
+    ['gridnode account keys remove 5f3c', 'revoke a lost or stolen key'],
   ],
   run: runAccount,
 }
 
 async function runAccount(context: Context): Promise<number> {
-  const words = [...context.args.words]
-  const at = words.findIndex((word) => word.startsWith('@'))
-  const site = at < 0 ? '' : words.splice(at, 1)[0]!.slice(1)
+  const positionals = [...context.args.words]
+  const at = positionals.findIndex((word) => word.startsWith('@'))
+  const site = at < 0 ? '' : positionals.splice(at, 1)[0]!.slice(1)
   const ssh = context.args.value('ssh')
-  const [verb, what, value, ...more] = words
-  if (more.length > 0 || (ssh !== undefined && verb !== 'claim')) throw wrongUsage()
-  if (verb === 'claim' && what === undefined) return claim(context, site, ssh)
-  if (verb !== undefined && verb !== 'keys') throw wrongUsage()
+  const [action, what, value, ...more] = positionals
+  if (more.length > 0 || (ssh !== undefined && action !== 'claim')) throw invalidUsage()
+  if (action === 'claim' && what === undefined) return claim(context, site, ssh)
+  if (action !== undefined && action !== 'keys') throw invalidUsage()
   const keys = what === undefined ? undefined : changeOf(context, what, value)
-  const answer = await askAccount(context, site, keys && { keys })
-  return show(context, answer, verb === 'keys')
+  const response = await askAccount(context, site, keys && { keys })
+  return show(context, response, action === 'keys')
 }
 
-function wrongUsage(): CommandFailure {
+function invalidUsage(): CommandFailure {
   return usageFailure(
     'expected: gridnode account, account keys, account keys add FILE.pub, ' +
       'account keys remove KEY, or account claim @SITE --ssh FILE',
@@ -72,16 +72,16 @@ function changeOf(
   what: string,
   value: string | undefined,
 ): { readonly add: string } | { readonly remove: string } {
-  if (value === undefined || (what !== 'add' && what !== 'remove')) throw wrongUsage()
+  if (value === undefined || (what !== 'add' && what !== 'remove')) throw invalidUsage()
   if (what === 'remove') {
     if (/^[0-9a-f]{4,64}$/.test(value)) return { remove: value }
-    throw usageFailure(`expected the beginning of a key, 4 or more of 0-9 and a-f, got '${value}'`)
+    throw usageFailure(`expected a key prefix of at least 4 hexadecimal digits, got '${value}'`)
   }
   return { add: readKeyFile(terminal, value) }
 }
 
 async function claim(context: Context, site: string, ssh: string | undefined): Promise<number> {
-  if (site === '' || ssh === undefined) throw wrongUsage()
+  if (site === '' || ssh === undefined) throw invalidUsage()
   const { terminal } = context
   const { name: user, signer } = openUser(terminal)
   const person = signUser(
@@ -96,32 +96,32 @@ async function claim(context: Context, site: string, ssh: string | undefined): P
     signer,
   )
   const signature = signWithSsh(person, resolve(terminal.cwd, ssh))
-  const constraint = { claim: { person, signature } }
-  const answer = await valueOf<AccountResponse>(context, {
+  const params = { claim: { person, signature } }
+  const response = await valueOf<AccountResponse>(context, {
     site,
     verb: 'claim',
     job: '',
-    wish: constraint,
+    wish: params,
   })
-  return show(context, answer, true)
+  return show(context, response, true)
 }
 
 async function show(
   context: Context,
-  answer: AccountResponse,
+  response: AccountResponse,
   isAboutKeys: boolean,
 ): Promise<number> {
   const { terminal, json } = context
   if (json) {
-    await terminal.out.write(jsonText(answer))
+    await terminal.out.write(jsonText(response))
     return exitCodes.done
   }
-  const { user, site, keys, allowances } = answer
+  const { user, site, keys, allowances } = response
   await terminal.out.write(`${user} at ${site}, ${plural(keys.length, 'key')}\n`)
   if (!isAboutKeys && allowances.length > 0) {
     const nearly = allowances
       .filter((row) => row.nearlySpent)
-      .map((row) => `nearly spent: ${printable(allowanceText(row, user))}\n`)
+      .map((row) => `nearly exhausted: ${printable(allowanceText(row, user))}\n`)
     await terminal.out.write(allowanceTable(context, allowances) + nearly.join(''))
   } else if (keys.length > 0) await terminal.out.write(keyTable(context, keys))
   return exitCodes.done
@@ -142,6 +142,6 @@ function keyTable({ terminal, style }: Context, keys: readonly KeyRow[]): string
 }
 
 function noteOf({ key, about }: KeyRow, own: string): string {
-  const parts = [key === own ? 'this one' : '', printable(about)]
+  const parts = [key === own ? 'current key' : '', printable(about)]
   return parts.filter((part) => part !== '').join(', ') || '-'
 }

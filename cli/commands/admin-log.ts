@@ -1,4 +1,4 @@
-// `gridnode admin-log`: what was done for the whole site, when and by whom.
+// `gridnode admin-log`: lists administrative actions with their time and user.
 
 import type { ActsPage } from '../../node/http/api/console.ts'
 import type { Command, Context } from '../base/command.ts'
@@ -8,27 +8,32 @@ import { instant, jsonText, printable, table } from '../base/output.ts'
 export const acts: Command = {
   usage: ['[options]'],
   about:
-    'Lists what was done for the whole site, newest first: statements on its ledger, drains, ' +
-    'reloads, invitations, orders of operators, and who was let in to its pages. The name is the ' +
-    'one that the command line gave: whoever may open admin.sock can give any. It is kept for ' +
-    '400 days, 10,000 acts at the most.',
+    'Lists administrative actions, newest first: ledger statements, drains, reloads, ' +
+    'invitations, operator commands and access granted to the web console. The user name is ' +
+    'supplied by the client and is not authenticated: any account that can open admin.sock can ' +
+    'use any name. Entries are retained for 400 days, up to 10,000 entries.',
   options: {
-    limit: { kind: 'value', short: 'n', value: 'N', help: 'at most so many (default: 20)' },
+    limit: {
+      kind: 'value',
+      short: 'n',
+      value: 'N',
+      help: 'maximum number of entries (default: 20)',
+    },
   },
   examples: [['gridnode admin-log', 'list the most recent admin actions']],
-  run: runActs,
+  run: runAdminLog,
 }
 
-async function runActs(context: Context): Promise<number> {
+async function runAdminLog(context: Context): Promise<number> {
   const { args, terminal, json, style } = context
-  if (args.words.length > 0) throw usageFailure(`expected options, got '${args.words.join(' ')}'`)
+  if (args.words.length > 0) throw usageFailure(`unexpected argument '${args.words.join(' ')}'`)
   const limit = args.value('limit') ?? '20'
   if (!/^[1-9][0-9]{0,3}$/.test(limit) || Number(limit) > 1_000) {
     throw usageFailure(`--limit: expected a number from 1 to 1000, got '${limit}'`)
   }
   const { rows, more } = await context.client().get<ActsPage>('/v1/acts', { limit })
   if (json) await terminal.out.write(jsonText({ rows, more }))
-  else if (rows.length === 0) await terminal.out.write('nothing was done yet that is kept\n')
+  else if (rows.length === 0) await terminal.out.write('the admin log is empty\n')
   else {
     await terminal.out.write(
       table(

@@ -18,12 +18,18 @@ import { mailNotes, printNotes } from '../submit/preflight.ts'
 export const alter: Command = {
   usage: ['[options] JOB...'],
   about:
-    'Changes what a job asks for. What a site was awarded does not change: walltime, ' +
-    'requirements, sites, dependencies and begin are those of tasks that wait; gridnode ' +
-    'requeue gives the others new terms. If one of the changes cannot be, none is made.',
+    'Changes the options of a submitted job. Changes to the walltime, requirements, sites, ' +
+    'dependencies and begin time apply only to tasks that have not been awarded to a site; use ' +
+    "'gridnode requeue' to apply them to other tasks. If any change is rejected, the job is " +
+    'left unchanged.',
   options: {
-    rename: { kind: 'value', value: 'NAME', help: 'another name' },
-    priority: { kind: 'value', short: 'p', value: 'N', help: '0 to 2047 among your own jobs' },
+    rename: { kind: 'value', value: 'NAME', help: 'new job name' },
+    priority: {
+      kind: 'value',
+      short: 'p',
+      value: 'N',
+      help: 'priority among your jobs: 0 to 2047',
+    },
     walltime: {
       kind: 'value',
       short: 't',
@@ -35,7 +41,7 @@ export const alter: Command = {
       kind: 'value',
       short: 'b',
       value: 'CREDITS',
-      help: 'for the whole job, no less than is spent or held',
+      help: 'total budget; at least the amount spent or reserved',
     },
     'at-once': {
       kind: 'value',
@@ -43,16 +49,16 @@ export const alter: Command = {
       shownAs: 'max-running',
       help: 'maximum number of concurrent tasks across all sites; 0: no limit',
     },
-    begin: { kind: 'value', value: 'WHEN', help: 'not before now+2h, or 2030-01-20T12:00:00' },
+    begin: { kind: 'value', value: 'WHEN', help: 'earliest start: now+2h or 2030-01-20T12:00:00' },
     deadline: {
       kind: 'value',
       value: 'WHEN',
-      help: "every task has ended by then; 'none': whenever",
+      help: "latest end time of all tasks; 'none': no limit",
     },
     'start-by': {
       kind: 'value',
       value: 'WHEN',
-      help: "every task has started by then; 'none': whenever",
+      help: "latest start time of all tasks; 'none': no limit",
     },
     'at-most': {
       kind: 'value',
@@ -66,32 +72,37 @@ export const alter: Command = {
       shownAs: 'max-sites',
       help: "maximum number of sites used concurrently: 1 to 3; 'none': no limit",
     },
-    late: { kind: 'value', value: 'HOW', help: 'tasks that cannot make it: end or finish' },
+    late: { kind: 'value', value: 'HOW', help: 'action for late tasks: end or finish' },
     notify: {
       kind: 'value',
       value: 'LIST',
-      help: 'tell me of: start, end, fail, stuck, budget, all, none',
+      help: 'notify on: start, end, fail, stuck, budget, all, none',
     },
-    'notify-to': { kind: 'value', value: 'ADDRESS', help: 'by mail to these addresses: A,B' },
+    'notify-to': { kind: 'value', value: 'ADDRESS', help: 'comma-separated email addresses' },
     after: {
       kind: 'value',
       value: 'LIST',
-      help: "such as afterok:3f2a91c0b7d4; 'none' waits for no job",
+      help: "dependencies, such as afterok:3f2a91c0b7d4; 'none' removes them",
     },
-    require: { kind: 'value', short: 'r', value: 'EXPR', help: 'of the sites; empty: any' },
-    sites: { kind: 'value', value: 'SITE,...', help: 'only these; empty: any' },
-    'to-queue': { kind: 'value', value: 'NAME', help: 'another queue of the home' },
+    require: {
+      kind: 'value',
+      short: 'r',
+      value: 'EXPR',
+      help: 'site requirements; empty: any site',
+    },
+    sites: { kind: 'value', value: 'SITE,...', help: 'allowed sites; empty: any site' },
+    'to-queue': { kind: 'value', value: 'NAME', help: 'move to another queue at the home site' },
     ...filterOptions,
     ...verbOptions,
   },
   examples: [
-    ['gridnode alter 3f2a --walltime 4h --budget 20', 'more of both'],
-    ['gridnode alter 3f2a --after none', 'wait for nothing any more'],
+    ['gridnode alter 3f2a --walltime 4h --budget 20', 'change the walltime and the budget'],
+    ['gridnode alter 3f2a --after none', 'remove all dependencies'],
   ],
   async run(context) {
     const { words } = context.args
     const change = await changeOf(context)
-    // A job of another site follows that site's rules for mail.
+    // A job with a remote home is subject to that site's mail rules.
     if (change.notify_to !== undefined && !words.some((word) => word.includes('@'))) {
       await printNotes(context, await mailNotes(context, change.notify_to))
     }
@@ -113,9 +124,9 @@ async function changeOf(context: Context): Promise<JobChange> {
     throw usageFailure(`--${option}: expected ${form}, got '${text}'`)
   }
   const count =
-    (most: number) =>
+    (max: number) =>
     (text: string): number | undefined =>
-      /^[0-9]{1,6}$/.test(text) && Number(text) <= most ? Number(text) : undefined
+      /^[0-9]{1,6}$/.test(text) && Number(text) <= max ? Number(text) : undefined
   const after = await afterOf(context, args.value('after'))
   const change: { -readonly [K in keyof JobChange]: JobChange[K] | undefined } = {
     name: args.value('rename'),
@@ -131,11 +142,11 @@ async function changeOf(context: Context): Promise<JobChange> {
     ...constraintsIn(context),
     ...after,
     requirements: args.value('require'),
-    sites: one('sites', sitesIn, 'names of sites with commas between them'),
+    sites: one('sites', sitesIn, 'comma-separated site names'),
     queue: args.value('to-queue'),
   }
   const given = Object.entries(change).filter(([, value]) => value !== undefined)
-  if (given.length === 0) throw usageFailure('say what to alter; gridnode help alter lists it')
+  if (given.length === 0) throw usageFailure("no changes specified; see 'gridnode help alter'")
   return Object.fromEntries(given) as JobChange
 }
 
@@ -144,7 +155,7 @@ function walltimeSeconds(text: string): number | undefined {
   return read.ok ? read.value.walltimeSeconds : parseDurationSeconds(text)
 }
 
-/** Reads the changes from options with the names of those of `submit`. `none` removes a time. */
+/** Parses the options that `alter` shares with `submit`. The value `none` removes a limit. */
 function constraintsIn({ args, terminal }: Context): JobChange {
   const timed = (option: 'deadline' | 'start-by'): number | undefined => {
     const text = args.value(option)
@@ -191,7 +202,7 @@ function beginMs(text: string, nowMs: number): number | undefined {
   return Number.isSafeInteger(at) ? at : undefined
 }
 
-/** Jobs are named as everywhere: whole, or by their first digits. */
+/** Parses --after. As elsewhere, a job is specified by its id or a prefix of it. */
 async function afterOf(
   context: Context,
   text: string | undefined,
@@ -205,8 +216,8 @@ async function afterOf(
   const { any, list } = read.value.dependencies
   const after: NonNullable<JobChange['after']>[number][] = []
   for (const { kind, job, delaySeconds } of list) {
-    const whole = kind === 'singleton' ? '' : (await homeOf(context, job)).job
-    after.push({ kind, job: whole, delay_seconds: delaySeconds })
+    const jobId = kind === 'singleton' ? '' : (await homeOf(context, job)).job
+    after.push({ kind, job: jobId, delay_seconds: delaySeconds })
   }
   return { after, after_any: any ? 1 : 0 }
 }

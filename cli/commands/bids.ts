@@ -1,4 +1,5 @@
-// `gridnode bids`: what other sites asked for lately, at which price, and what came of it.
+// `gridnode bids`: lists recent calls for bids from other sites, with the price offered and the
+// outcome.
 
 import type { BidsResponse, CallRow } from '../../node/http/api/bids.ts'
 import { formatDuration, formatPermille } from '../../protocol/base/units.ts'
@@ -10,54 +11,55 @@ import { credits, jsonText, plural, table } from '../base/output.ts'
 export const bids: Command = {
   usage: ['[options]'],
   about:
-    'Lists the last calls of other sites, so that you can tune your prices: what was asked for, ' +
-    'the row of your price list and the factor on it, the most that a task would have cost, ' +
-    "and what came of it. BY says who decided: the site's rules, its load, its own program for " +
-    'prices, or the config because there was no answer. The node remembers 1,000 calls until it ' +
-    'stops.',
+    'Lists recent calls for bids from other sites, to help you tune your prices. Each line ' +
+    'shows the requested resources, the price list row and factor applied, the maximum cost ' +
+    "per task, and the outcome. BY shows what set the price: the site's rules, its load, its " +
+    'pricing program, or the configuration if the program did not respond. The daemon keeps ' +
+    'the last 1,000 calls in memory.',
   options: {
-    home: { kind: 'value', value: 'SITE', help: 'only calls of this site' },
-    limit: { kind: 'value', short: 'n', value: 'N', help: 'at most so many (default: 20)' },
+    home: { kind: 'value', value: 'SITE', help: 'show only calls from this site' },
+    limit: { kind: 'value', short: 'n', value: 'N', help: 'maximum number of calls (default: 20)' },
   },
   examples: [
-    ['gridnode bids', 'the last 20 calls'],
-    ['gridnode bids --home b.example --limit 1000', 'all that is remembered of one site'],
+    ['gridnode bids', 'list the last 20 calls'],
+    ['gridnode bids --home b.example --limit 1000', 'list all recorded calls from one site'],
   ],
   run: runBids,
 }
 
 async function runBids(context: Context): Promise<number> {
   const { args, terminal, json } = context
-  if (args.words.length > 0) throw usageFailure('expected options only; a site is --home SITE')
+  if (args.words.length > 0)
+    throw usageFailure('unexpected argument; to select a site, use --home SITE')
   const limit = numberOption(args, 'limit', { max: 1_000 }) ?? 20
-  const asked = { limit, home: args.value('home') }
-  const answer = await context.client().get<BidsResponse>('/v1/bids', asked)
-  await terminal.out.write(json ? jsonText(answer) : listText(context, answer))
+  const query = { limit, home: args.value('home') }
+  const response = await context.client().get<BidsResponse>('/v1/bids', query)
+  await terminal.out.write(json ? jsonText(response) : listText(context, response))
   return exitCodes.done
 }
 
-function listText({ terminal, style }: Context, answer: BidsResponse): string {
-  const { calls, total, won, lost, refused, sinceEpochMs = 0 } = answer
-  if (total === 0) return 'no other site has called for bids since the node was started\n'
+function listText({ terminal, style }: Context, response: BidsResponse): string {
+  const { calls, total, won, lost, refused, sinceEpochMs = 0 } = response
+  if (total === 0) return 'no calls for bids received since the daemon started\n'
   const now = terminal.nowEpochMs()
   const text = table(
     [
       { title: 'WHEN' },
       { title: 'HOME', shrinkTo: 8 },
-      { title: 'ASKED FOR' },
+      { title: 'REQUESTED' },
       { title: 'ROW', shrinkTo: 7 },
       { title: 'FACTOR', align: 'right' },
       { title: 'BY' },
-      { title: 'A TASK', align: 'right' },
-      { title: 'CAME OF IT' },
+      { title: 'PER TASK', align: 'right' },
+      { title: 'OUTCOME' },
     ],
     calls.map((call) => [
       when(call.epochMs, now),
       call.home,
-      askedText(call),
+      requestText(call),
       call.row ?? '-',
       call.factorPermille === undefined ? '-' : formatPermille(call.factorPermille),
-      call.by === 'nobody' ? 'no answer' : call.by,
+      call.by === 'nobody' ? 'no response' : call.by,
       call.taskPrice === undefined ? '-' : credits(call.taskPrice),
       outcomeText(call),
     ]),
@@ -69,7 +71,7 @@ function listText({ terminal, style }: Context, answer: BidsResponse): string {
   )
 }
 
-/** By the clock on the wall here; with the day if it is not today's. */
+/** Formats a local time, with the date unless it is today. */
 function when(epochMs: number, nowEpochMs: number): string {
   const [at, now] = [new Date(epochMs), new Date(nowEpochMs)]
   const time = `${two(at.getHours())}:${two(at.getMinutes())}`
@@ -82,13 +84,13 @@ function two(value: number): string {
   return String(value).padStart(2, '0')
 }
 
-function askedText({ tasks, cores, gpus, walltimeSeconds }: CallRow): string {
+function requestText({ tasks, cores, gpus, walltimeSeconds }: CallRow): string {
   const ofGpus = gpus === 0 ? '' : `, ${plural(gpus, 'GPU')}`
   return `${tasks} × ${plural(cores, 'core')}${ofGpus}, ${formatDuration(walltimeSeconds)}`
 }
 
 function outcomeText({ outcome, times, wonTasks = 0, refusal, trouble }: CallRow): string {
-  const because = trouble === undefined ? '' : ` (the program: ${trouble})`
+  const because = trouble === undefined ? '' : ` (pricing program: ${trouble})`
   const often = times === 1 ? '' : ` ${times} times`
   switch (outcome) {
     case 'refused':
@@ -100,7 +102,7 @@ function outcomeText({ outcome, times, wonTasks = 0, refusal, trouble }: CallRow
     case 'lost':
       return `lost${because}`
     case 'expired':
-      return `lost: no word from its home${because}`
+      return `lost: no response from its home${because}`
     default:
       return outcome
   }

@@ -1,4 +1,4 @@
-// `gridnode cancel`: ends jobs, by a request that their owner signs.
+// `gridnode cancel`: cancels jobs with a request signed by their owner.
 
 import type { JobDetail, SignedRequest } from '../../node/http/api/jobs.ts'
 import { seal } from '../../protocol/base/envelope.ts'
@@ -15,13 +15,14 @@ import { paintState, tasksText } from '../jobs/job-text.ts'
 export const cancel: Command = {
   usage: ['[options] JOB...', '[options] --name NAME'],
   about:
-    'Ends jobs: what waits is not started, what runs is ended, results that are there stay. ' +
-    'Only who submitted a job can cancel it. Cancelling a job that has ended changes nothing.',
+    'Cancels jobs. Pending tasks are not started, running tasks are terminated, and existing ' +
+    'results are retained. Only the owner of a job or an operator can cancel it. Cancelling a ' +
+    'finished job has no effect.',
   options: { ...filterOptions, operator: verbOptions['operator']! },
   examples: [
-    ['gridnode cancel 3f2a', 'end one job'],
-    ['gridnode cancel 3f2a[3-5]', 'end some tasks of an array'],
-    ['gridnode cancel --name test', 'end every open job of mine by that name'],
+    ['gridnode cancel 3f2a', 'cancel a job'],
+    ['gridnode cancel 3f2a[3-5]', 'cancel some tasks of an array'],
+    ['gridnode cancel --name test', 'cancel all your unfinished jobs with this name'],
   ],
   run: runCancel,
 }
@@ -30,26 +31,26 @@ const endedStates: readonly string[] = ['done', 'failed', 'cancelled', 'expired'
 
 async function runCancel(context: Context): Promise<number> {
   const { args, terminal, json, style } = context
-  const words = await jobsMeant(context, args.words)
-  for (const word of words) jobName(word)
-  if (words.length === 0) {
-    await terminal.out.write(json ? jsonText([]) : 'no open job is like that\n')
+  const names = await jobsMeant(context, args.words)
+  for (const jobArg of names) jobName(jobArg)
+  if (names.length === 0) {
+    await terminal.out.write(json ? jsonText([]) : 'no matching unfinished jobs\n')
     return exitCodes.done
   }
   const details: JobDetail[] = []
   let firstRefusal: CommandFailure | undefined
-  for (const word of words) {
+  for (const jobArg of names) {
     try {
-      details.push(await cancelOne(context, word))
+      details.push(await cancelOne(context, jobArg))
     } catch (error) {
-      // If one job cannot be cancelled, the others still are.
+      // A failure to cancel one job does not affect the others.
       if (!(error instanceof CommandFailure) || error.exitCode !== exitCodes.failed) throw error
       firstRefusal ??= error
-      if (words.length > 1) await terminal.err.write(`job ${word}: ${printable(error.message)}\n`)
+      if (names.length > 1) await terminal.err.write(`job ${jobArg}: ${printable(error.message)}\n`)
     }
   }
   if (json && details.length > 0) {
-    await terminal.out.write(jsonText(words.length === 1 ? details[0] : details))
+    await terminal.out.write(jsonText(names.length === 1 ? details[0] : details))
   }
   if (!json) {
     for (const { job, state, tasks } of details) {
@@ -57,27 +58,27 @@ async function runCancel(context: Context): Promise<number> {
         state === 'cancelled'
           ? paintState(state, style)
           : endedStates.includes(state)
-            ? `has ended (${paintState(state, style)})`
+            ? `has already finished (${paintState(state, style)})`
             : 'is being cancelled'
       await terminal.out.write(`job ${job} ${shown}: ${tasksText(tasks)}\n`)
     }
   }
   if (!firstRefusal) return exitCodes.done
-  if (words.length === 1) throw firstRefusal
+  if (names.length === 1) throw firstRefusal
   return exitCodes.failed
 }
 
-async function cancelOne(context: Context, word: string): Promise<JobDetail> {
+async function cancelOne(context: Context, jobArg: string): Promise<JobDetail> {
   const { signer } = openUser(context.terminal)
   const isOperator = context.args.flag('operator')
-  const home = await homeOf(context, word, isOperator)
+  const home = await homeOf(context, jobArg, isOperator)
   const {
     job,
     name: { tasks },
   } = home
   if (home.site !== '' || tasks !== undefined || isOperator) {
-    const constraint = { nonce: freshNonce(), isOperator, ...(tasks !== undefined && { tasks }) }
-    return (await askVerb(context, home, { verb: 'cancel', ...constraint })).job
+    const params = { nonce: freshNonce(), isOperator, ...(tasks !== undefined && { tasks }) }
+    return (await askVerb(context, home, { verb: 'cancel', ...params })).job
   }
   const request: SignedRequest = { verb: 'cancel', job, at: context.terminal.nowEpochMs() }
   const { note } = seal('request', unshape(request), signer)

@@ -1,5 +1,5 @@
-// `gridnode compat`: makes a folder with the batch commands of another scheduler, which submit to
-// the node. Called under one of their names, it runs that command.
+// `gridnode compat`: creates a directory of wrappers that emulate another scheduler's commands and
+// submit to the daemon. With --as, it runs one of these commands.
 
 import { chmodSync, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -14,7 +14,7 @@ import { helperName, libraryName, makeLibrary } from '../compat/drmaa/library.ts
 import { compatNotes } from '../compat/notes.ts'
 
 const flavorNames = Object.keys(commandSets) as readonly Flavor[]
-/** Schedulers whose commands have different names, so that they fit into one folder. */
+/** Schedulers whose command names do not conflict and can share a directory. */
 const all: readonly Flavor[] = ['slurm', 'posix', 'lsf']
 // Files that released versions created are recognized by this exact line.
 const mark = '# Made by gridnode compat.'
@@ -22,10 +22,10 @@ const mark = '# Made by gridnode compat.'
 export const compat: Command = {
   usage: ['[--flavor NAME] DIR'],
   about:
-    'Makes DIR with the batch commands of another scheduler (sbatch, qsub, bsub and what belongs ' +
-    'to them). Put it first in PATH, and scripts and workflow managers that call them run on ' +
-    'the federation. The directory in which a job is handed in travels with it, and what the ' +
-    'job changes there comes back when it has ended.',
+    'Creates DIR with replacements for the commands of another scheduler (sbatch, qsub, bsub ' +
+    'and related commands). With DIR first in PATH, scripts and workflow managers that call ' +
+    'these commands run their jobs on the federation. The submission directory is transferred ' +
+    'with each job, and changes to it are copied back when the job finishes.',
   options: {
     flavour: {
       kind: 'value',
@@ -36,18 +36,24 @@ export const compat: Command = {
     },
     drmaa: {
       kind: 'flag',
-      help: 'also make libdrmaa.so, for clients of DRMAA; needs a C compiler',
+      help: 'also build libdrmaa.so for DRMAA clients; requires a C compiler',
     },
-    as: { kind: 'value', value: 'COMMAND', help: 'be this command: FLAVOUR/NAME -- its arguments' },
+    as: { kind: 'value', value: 'COMMAND', help: 'run one command: FLAVOR/NAME -- ARG...' },
   },
   examples: [
-    ['gridnode compat ~/grid-bin && export PATH=~/grid-bin:$PATH', 'Slurm commands first in PATH'],
-    ['gridnode compat --flavor grid_engine ~/ge-bin', 'qsub, qstat, qdel, qacct as Grid Engine'],
+    [
+      'gridnode compat ~/grid-bin && export PATH=~/grid-bin:$PATH',
+      'install the Slurm commands first in PATH',
+    ],
+    [
+      'gridnode compat --flavor grid_engine ~/ge-bin',
+      'install the Grid Engine commands qsub, qstat, qdel and qacct',
+    ],
     [
       'gridnode compat --drmaa ~/grid-bin && export DRMAA_LIBRARY_PATH=~/grid-bin/libdrmaa.so',
-      'jobs by DRMAA; their native specifications are options of sbatch',
+      'submit through DRMAA; native specifications are sbatch options',
     ],
-    ['snakemake --cluster "sbatch --parsable" --jobs 50', 'a workflow over the federation'],
+    ['snakemake --cluster "sbatch --parsable" --jobs 50', 'run a workflow on the federation'],
   ],
   notes: compatNotes,
   run: runCompat,
@@ -61,21 +67,21 @@ async function runCompat(context: Context): Promise<number> {
   if (named === undefined || others.length > 0) {
     throw usageFailure("expected one directory, such as 'gridnode compat ~/grid-bin'")
   }
-  const word = args.value('flavour') ?? 'slurm'
-  const flavors = word === 'all' ? all : flavorNames.filter((one) => one === word)
+  const flavorName = args.value('flavour') ?? 'slurm'
+  const flavors = flavorName === 'all' ? all : flavorNames.filter((one) => one === flavorName)
   if (flavors.length === 0) {
-    throw usageFailure(`--flavour: expected ${flavorNames.join(', ')} or all, got '${word}'`)
+    throw usageFailure(`--flavor: expected ${flavorNames.join(', ')} or all, got '${flavorName}'`)
   }
   const directory = resolve(context.terminal.cwd, named)
   mkdirSync(directory, { recursive: true })
-  const made = flavors.flatMap((flavor) =>
+  const wrappers = flavors.flatMap((flavor) =>
     Object.keys(commandSets[flavor]).map((name) => ({ flavour: flavor, name })),
   )
-  for (const { name } of made) requireOurs(join(directory, name))
-  for (const { flavour, name } of made) {
+  for (const { name } of wrappers) requireOurs(join(directory, name))
+  for (const { flavour, name } of wrappers) {
     write(join(directory, name), launcherText(context.directory, `${flavour}/${name}`))
   }
-  const names = made.map(({ name }) => name)
+  const names = wrappers.map(({ name }) => name)
   if (args.flag('drmaa')) {
     makeLibrary(directory)
     write(join(directory, helperName), launcherText(context.directory, `own/drmaa-${flavors[0]}`))
@@ -84,15 +90,20 @@ async function runCompat(context: Context): Promise<number> {
   await context.terminal.out.write(
     context.json
       ? jsonText({ directory, commands: names })
-      : `${names.join(' ')}\nPut them first: export PATH=${shellWord(directory)}:$PATH\n`,
+      : `${names.join(' ')}\nTo use them: export PATH=${shellWord(directory)}:$PATH\n`,
   )
   return exitCodes.done
 }
 
-/** Throws if the file is not ours: a real scheduler's command is never replaced. */
+/**
+ * Throws if gridnode did not create the file, so that a real scheduler's command is never replaced.
+ */
 function requireOurs(path: string): void {
   if (!existsSync(path) || readFileSync(path, 'utf8').includes(mark)) return
-  throw failure('exists', `${path} is there and was not made by gridnode; choose another directory`)
+  throw failure(
+    'exists',
+    `${path} already exists and was not created by gridnode; choose another directory`,
+  )
 }
 
 function launcherText(site: string, as: string): string {
@@ -122,7 +133,10 @@ async function runAs(context: Context, as: string, args: readonly string[]): Pro
         ? commandSets[flavor as Flavor]
         : {}
   const load = Object.hasOwn(set, name) ? set[name] : undefined
-  if (!load) throw usageFailure(`--as: there is no command '${as}'; make the folder anew`)
+  if (!load)
+    throw usageFailure(
+      `--as: unknown command '${as}'; run 'gridnode compat DIR' again to update the wrappers`,
+    )
   const about = flavor === 'own' ? undefined : aboutText(flavor as Flavor, name, args)
   if (about !== undefined) {
     await context.terminal.out.write(about)
@@ -134,7 +148,7 @@ async function runAs(context: Context, as: string, args: readonly string[]): Pro
     )(context, args)
   } catch (error) {
     if (!(error instanceof CommandFailure)) throw error
-    // Callers expect messages that begin with the name of the command.
+    // Callers expect error messages to start with the command name.
     const own = error.code === 'not_found' || error.message.startsWith(name)
     const message = inLocalTime(error.message, context.terminal.nowEpochMs())
     await context.terminal.err.write(`${own ? '' : `${name}: error: `}${message}\n`)

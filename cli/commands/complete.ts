@@ -1,5 +1,5 @@
-// `gridnode complete`: the newest jobs, for the scripts of shells (`gridnode completion`). It says
-// nothing where it cannot help: whoever presses Tab wants no message.
+// `gridnode complete`: lists the most recent jobs for the scripts of `gridnode completion`. Errors
+// are suppressed, because they would disrupt the user's command line.
 
 import type { JobSummary } from '../../node/http/api/jobs.ts'
 import { printable } from '../../protocol/base/printable.ts'
@@ -9,7 +9,7 @@ import type { Terminal } from '../base/terminal.ts'
 
 const jobsShown = 100
 
-/** Prints a line for each job: its id, a tab, its name and state. */
+/** Prints one line per job: the id, a tab, the name and the state. */
 export async function printJobIds(directory: string, terminal: Terminal): Promise<void> {
   try {
     const jobs = await openClient(directory, undefined, undefined, requestSigner(terminal)).get<
@@ -18,6 +18,6 @@ export async function printJobIds(directory: string, terminal: Terminal): Promis
     const lines = jobs.map(({ job, name, state }) => `${job}\t${printable(name)}, ${state}\n`)
     await terminal.out.write(lines.join(''))
   } catch {
-    // There is no node, or it does not answer: the shell offers nothing.
+    // The daemon is unreachable, so there are no completions.
   }
 }

@@ -1,4 +1,4 @@
-// `gridnode exec` and `gridnode shell`: start a process beside a running task.
+// `gridnode exec` and `gridnode shell`: start a process in the environment of a running task.
 
 import { fromBase64, toBase64 } from '../../protocol/base/crypto.ts'
 import type { Exec } from '../../protocol/rules/jobs/request.ts'
@@ -10,46 +10,47 @@ import { askTask, homeOf, type JobHome } from '../jobs/job-home.ts'
 import { taskMeant } from '../jobs/select-task.ts'
 
 const task: OptionTable = {
-  task: { kind: 'value', short: 't', value: 'N', help: 'this task of an array' },
+  task: { kind: 'value', short: 't', value: 'N', help: 'index of the array task' },
 }
 
 export const exec: Command = {
   usage: ['[options] JOB -- COMMAND [ARG...]'],
   about:
-    'Runs a command where a task runs: in its directory, with its environment, inside what the ' +
-    "scheduler gave it. Its output comes as one; its exit code is this command's.",
+    'Runs a command in the working directory, environment and resource allocation of a running ' +
+    'task. Standard output and standard error are merged. The exit code is that of the command.',
   options: {
     ...task,
     input: { kind: 'flag', short: 'i', shownAs: 'stdin', help: 'forward standard input' },
   },
   examples: [
-    ['gridnode exec 3f2a -- ps ax', 'what it is doing'],
-    ['gridnode exec 3f2a --task 7 -- kill -USR1 42', 'in task 7'],
+    ['gridnode exec 3f2a -- ps ax', "list the task's processes"],
+    ['gridnode exec 3f2a --task 7 -- kill -USR1 42', 'signal a process of task 7'],
   ],
   notes:
-    'It ends with the task, with this command (Ctrl-C), or when nobody has asked for its output ' +
-    'for a minute. Only the owner of the job is let in. On some schedulers it takes a second ' +
-    'to begin.',
+    'The command is terminated when the task finishes, when you press Ctrl-C, or when its ' +
+    'output has not been read for a minute. Only the owner of the job can run commands. With ' +
+    'some schedulers, startup takes about a second.',
   run: runExec,
 }
 
 export const shell: Command = {
   usage: ['[options] JOB'],
   about:
-    'Opens a shell on a terminal where a task runs, until it is left (exit, Ctrl-D) or the task ' +
-    'ends. Keys go there, Ctrl-C too.',
+    'Opens an interactive shell in the environment of a running task. The session lasts until ' +
+    'you exit the shell or the task finishes. All keys, including Ctrl-C, are sent to the ' +
+    'shell.',
   options: task,
-  examples: [['gridnode shell 3f2a', 'look around']],
+  examples: [['gridnode shell 3f2a', "open a shell in the job's running task"]],
   run: runShell,
 }
 
 async function runExec(context: Context): Promise<number> {
   const { words, rest = [] } = context.args
-  const [word, ...more] = words
+  const [jobArg, ...more] = words
   if (more.length > 0 || rest.length === 0) {
     throw usageFailure("expected a job, '--' and a command, such as 3f2a -- ps ax")
   }
-  const home = await homeOf(context, word)
+  const home = await homeOf(context, jobArg)
   const number = taskMeant(home, context.args.value('task'))
   const isFed = context.args.flag('input')
   return exchangeStreams(context, home, { task: number, command: rest, terminal: 0, isFed })
@@ -57,9 +58,9 @@ async function runExec(context: Context): Promise<number> {
 
 async function runShell(context: Context): Promise<number> {
   const { args, terminal } = context
-  const [word, ...more] = args.words
-  if (more.length > 0) throw usageFailure(`expected one job, got ${args.words.length} words`)
-  const home = await homeOf(context, word)
+  const [jobArg, ...more] = args.words
+  if (more.length > 0) throw usageFailure(`expected one job, got ${args.words.length} arguments`)
+  const home = await homeOf(context, jobArg)
   const number = taskMeant(home, args.value('task'))
   const isTyped = terminal.keyboard?.tty === true
   terminal.keyboard?.raw(isTyped)
@@ -75,16 +76,16 @@ async function runShell(context: Context): Promise<number> {
   }
 }
 
-interface Wanted {
+interface SessionOptions {
   readonly task: number
   readonly command: readonly string[]
   readonly terminal: 0 | 1
   readonly isFed: boolean
 }
 
-interface Said {
+interface ExecResponse {
   readonly bytes: string
-  /** How many bytes of input have arrived. */
+  /** Number of input bytes received. */
   readonly taken: number
   readonly over: number
   readonly code: number
@@ -95,13 +96,17 @@ const inputBytesMax = 48 * 1024
 const endOfInput = Buffer.from([4])
 
 /**
- * Sends requests until the process ends. Each one carries what was typed since the last, and waits
- * a moment for output. On a terminal that moment is too short to notice.
+ * Polls until the process exits. Each request carries the input since the previous one and waits
+ * briefly for output. With a terminal, the wait is too short to notice.
  */
-async function exchangeStreams(context: Context, home: JobHome, wanted: Wanted): Promise<number> {
+async function exchangeStreams(
+  context: Context,
+  home: JobHome,
+  options: SessionOptions,
+): Promise<number> {
   const { terminal } = context
   const session = freshNonce()
-  const keyboard = wanted.isFed ? terminal.keyboard : undefined
+  const keyboard = options.isFed ? terminal.keyboard : undefined
   let typed = Buffer.alloc(0)
   let isEnd = keyboard === undefined
   const undo = keyboard?.onBytes(
@@ -109,18 +114,18 @@ async function exchangeStreams(context: Context, home: JobHome, wanted: Wanted):
       typed = Buffer.concat([typed, bytes])
     },
     () => {
-      // On a terminal, a key ends the input: a shell reads what was typed before it.
-      if (wanted.terminal === 1) typed = Buffer.concat([typed, endOfInput])
+      // A terminal signals end of input with Ctrl-D, so the shell first reads the pending input.
+      if (options.terminal === 1) typed = Buffer.concat([typed, endOfInput])
       else isEnd = true
     },
   )
   let [offset, before, isFirst] = [0, 0, true]
-  const ask = (input: Uint8Array, at: number, leave?: 1): Promise<Said> => {
-    const asked: Exec = {
+  const send = (input: Uint8Array, at: number, leave?: 1): Promise<ExecResponse> => {
+    const request: Exec = {
       session,
-      task: wanted.task,
-      command: isFirst ? [...wanted.command] : [],
-      terminal: wanted.terminal,
+      task: options.task,
+      command: isFirst ? [...options.command] : [],
+      terminal: options.terminal,
       rows: keyboard?.rows() ?? 0,
       columns: keyboard?.columns() ?? 0,
       input: toBase64(input),
@@ -129,29 +134,29 @@ async function exchangeStreams(context: Context, home: JobHome, wanted: Wanted):
       ...(leave && { leave }),
     }
     const args = { offset: at }
-    return askTask<Said>(context, home, { verb: 'exec', wish: { exec: asked }, args })
+    return askTask<ExecResponse>(context, home, { verb: 'exec', wish: { exec: request }, args })
   }
-  let isLeft = false
-  const stay = terminal.onStop(() => (isLeft = true))
+  let isInterrupted = false
+  const removeStopListener = terminal.onStop(() => (isInterrupted = true))
   try {
     for (;;) {
-      if (isLeft && !isFirst) {
-        await ask(new Uint8Array(), offset, 1).catch(() => undefined)
+      if (isInterrupted && !isFirst) {
+        await send(new Uint8Array(), offset, 1).catch(() => undefined)
         return exitCodes.interrupted
       }
       const input = typed.subarray(0, inputBytesMax)
-      const said = await ask(input, offset)
+      const response = await send(input, offset)
       isFirst = false
-      const taken = Math.max(0, said.taken - before)
+      const taken = Math.max(0, response.taken - before)
       before += taken
       typed = typed.subarray(taken)
-      const bytes = fromBase64(said.bytes) ?? new Uint8Array()
+      const bytes = fromBase64(response.bytes) ?? new Uint8Array()
       offset += bytes.length
       if (bytes.length > 0) await terminal.out.write(bytes)
-      if (said.over === 1) return said.code === 0 ? exitCodes.done : said.code
+      if (response.over === 1) return response.code === 0 ? exitCodes.done : response.code
     }
   } finally {
-    stay()
+    removeStopListener()
     undo?.()
   }
 }

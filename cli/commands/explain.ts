@@ -1,5 +1,6 @@
-// `gridnode explain`: shows what a script asks for, as it would be submitted, and from which line.
-// Changes nothing. Needs a node only for the size of a whole one and for the default budget.
+// `gridnode explain`: shows the options that a script would be submitted with, and the line that
+// sets each one. It changes nothing, and needs the daemon only for the node size and the default
+// budget.
 
 import { formatCredits } from '../../protocol/base/units.ts'
 import type { Dialect } from '../../protocol/rules/jobs/job.ts'
@@ -34,22 +35,25 @@ import { jobOptionTable } from './submit.ts'
 export const explain: Command = {
   usage: ['[options] SCRIPT'],
   about:
-    'Shows what a script asks for, and from which line: as it would be submitted with these ' +
-    'options. Defaults are marked, advice that is ignored is listed with the reason, and what ' +
-    'cannot be honoured with what to do instead. Needs a running node only for scripts that ask ' +
-    "for whole nodes, to know how large they are, and for the default budget. '-' reads the " +
-    'script from stdin.',
+    'Shows the options with which a script would be submitted, and the line that sets each ' +
+    'one. Defaults are marked. Ignored directives are listed with the reason, and unsupported ' +
+    'directives with an alternative. A running daemon is required only to determine the ' +
+    "default budget and, for scripts that request whole nodes, the node size. '-' reads the " +
+    'script from standard input.',
   options: jobOptionTable,
   examples: [
-    ['gridnode explain job.sh', 'the script as it is'],
-    ['gridnode explain --dialect torque --walltime 2h job.pbs', 'read as Torque does, and longer'],
-    ['gridnode explain --json job.sh', 'for programs'],
+    ['gridnode explain job.sh', 'show the options of a script'],
+    [
+      'gridnode explain --dialect torque --walltime 2h job.pbs',
+      'parse as a Torque script and override the walltime',
+    ],
+    ['gridnode explain --json job.sh', 'print the options as JSON'],
   ],
-  notes: 'Exit codes: 0 it could be submitted, 1 something in it cannot be honoured.',
+  notes: 'Exit codes: 0 the script can be submitted, 1 it has an invalid or unsupported directive.',
   run: runExplain,
 }
 
-const dialectWords: Readonly<Record<Dialect, string>> = {
+const dialectNames: Readonly<Record<Dialect, string>> = {
   slurm: 'Slurm (#SBATCH)',
   pbs: 'PBS Pro or OpenPBS (#PBS)',
   torque: 'Torque (#PBS)',
@@ -75,12 +79,12 @@ async function runExplain(context: Context): Promise<number> {
   const { rows, notes } = await withSiteRules(context, explained)
   await printNotes(context, notes)
   await terminal.out.write(
-    json ? jsonText(jsonOf(file, explained, rows)) : understoodText(context, file, explained, rows),
+    json ? jsonText(jsonOf(file, explained, rows)) : acceptedText(context, file, explained, rows),
   )
   return exitCodes.done
 }
 
-/** The default budget depends on the prices that the daemon knows. */
+/** Applies the site's rules. The default budget depends on the prices known to the daemon. */
 async function withSiteRules(
   context: Context,
   explained: Explained,
@@ -138,15 +142,15 @@ function jsonOf(
     size: sizeOf(merged),
     settings: directives.settings,
     ignored: directives.ignored,
-    refused: refused.map(shownFault),
+    refused: refused.map(errorJson),
   }
 }
 
-function shownFault({ reason, line, option, detail }: DirectiveFault) {
+function errorJson({ reason, line, option, detail }: DirectiveFault) {
   return { reason, line, option, detail }
 }
 
-function understoodText(
+function acceptedText(
   context: Context,
   file: string,
   { directives }: Explained,
@@ -154,8 +158,8 @@ function understoodText(
 ): string {
   const read =
     directives.dialect === undefined
-      ? 'no directives of a scheduler'
-      : `read as a script of ${dialectWords[directives.dialect]}`
+      ? 'no scheduler directives'
+      : `parsed as ${dialectNames[directives.dialect]}`
   return `${context.style.bold(file)}: ${read}\n\n${rowsText(context, directives, rows)}`
 }
 
@@ -166,7 +170,7 @@ function rowsText(
 ): string {
   const width = terminal.out.columns()
   const shown = table(
-    [{ title: 'ASKS FOR' }, { title: 'VALUE', shrinkTo: 20 }, { title: 'FROM', shrinkTo: 12 }],
+    [{ title: 'OPTION' }, { title: 'VALUE', shrinkTo: 20 }, { title: 'FROM', shrinkTo: 12 }],
     rows.map((row) => [row.what, row.value, fromText(row)]),
     { width, style, indent: 2 },
   )
@@ -190,10 +194,10 @@ function ignoredText(ignored: readonly IgnoredDirective[], width: number): strin
     const about = option === 'note' ? '' : ` ${option}:`
     return wrap(`line ${line}:${about} ${why}`, width - 4).join('\n    ')
   })
-  return `\nignored, or to note\n  ${lines.join('\n  ')}\n`
+  return `\nignored directives and notes\n  ${lines.join('\n  ')}\n`
 }
 
-/** What could be read of a faulty script, without defaults, because nothing is submitted. */
+/** Formats the errors and valid directives of a rejected script. Defaults are omitted. */
 function refusedText(
   context: Context,
   file: string,
@@ -206,15 +210,15 @@ function refusedText(
     return jsonText(
       explained
         ? jsonOf(file, explained, rows, faults)
-        : { script: file, refused: faults.map(shownFault) },
+        : { script: file, refused: faults.map(errorJson) },
     )
   }
   const width = terminal.out.columns()
   const lines = faults
     .slice(0, 100)
-    .map((fault) => wrap(describeFault(fault), width - 4).join('\n    '))
+    .map((error) => wrap(describeFault(error), width - 4).join('\n    '))
   if (faults.length > lines.length) lines.push(`and ${faults.length - lines.length} more`)
-  const refused = `${style.bold(file)} cannot be submitted as it is\n  ${lines.join('\n  ')}\n`
+  const refused = `${style.bold(file)} cannot be submitted\n  ${lines.join('\n  ')}\n`
   if (!directives || rows.length === 0) return refused
-  return `${refused}\nunderstood all the same\n${rowsText(context, directives, rows)}`
+  return `${refused}\nvalid directives\n${rowsText(context, directives, rows)}`
 }

@@ -1,5 +1,5 @@
-// `gridnode federation`: shows the federation's policy, its allocations and the witnesses of this
-// site's ledger. The founder can set the policy, and an authority of the policy can grant
+// `gridnode federation`: shows the federation's policy, its allocations and the witnesses of the
+// local ledger. The founder can set the policy, and an authority named in the policy can grant
 // allocations.
 
 import type { FederationResponse } from '../../node/http/api/jobs.ts'
@@ -24,53 +24,66 @@ export const federation: Command = {
     'retire SITE [--forgive | --undo]',
   ],
   about:
-    'Without a word: the policy of the federation, its allocations, and which witnesses have ' +
-    "signed that this site's ledger only grows. policy: set by the founder; a quorum of the " +
-    'witnesses (more than two thirds) must have signed a head before an allocation is spent. ' +
-    'grant: an authority gives SITE an allocation NAME, which jobs name by --allocation. ' +
-    "retire: does what 'gridnode ledger close' does, and refuses work and credit even if SITE " +
-    'connects again. Every member retires it for itself.',
+    "Without a subcommand, shows the federation's policy, its allocations, and the witnesses " +
+    "that have cosigned this site's ledger as append-only. 'policy' sets the policy (founder " +
+    'only): an allocation can be spent only after a quorum of more than two thirds of the ' +
+    "witnesses has cosigned the ledger head. 'grant' gives SITE the allocation NAME " +
+    "(authorities only), which jobs select with --allocation. 'retire' works like 'gridnode " +
+    "ledger close', and also refuses work and credit if SITE reconnects. Each member must " +
+    'retire the site separately.',
   options: {
-    witness: { kind: 'list', value: 'SITE', help: 'policy: a witness (repeat)' },
-    quorum: { kind: 'value', value: 'N', help: 'policy: so many are enough (default: the least)' },
-    authority: { kind: 'list', value: 'SITE', help: 'policy: may grant allocations (repeat)' },
-    for: { kind: 'value', value: 'TIME', help: 'grant: valid for so long (default 365d)' },
-    forgive: { kind: 'flag', help: 'retire: also give up what is claimed and not accepted' },
+    witness: { kind: 'list', value: 'SITE', help: 'policy: a witness (repeatable)' },
+    quorum: {
+      kind: 'value',
+      value: 'N',
+      help: 'policy: cosignatures required (default: the minimum)',
+    },
+    authority: {
+      kind: 'list',
+      value: 'SITE',
+      help: 'policy: a site that may grant allocations (repeatable)',
+    },
+    for: { kind: 'value', value: 'TIME', help: 'grant: period of validity (default: 365d)' },
+    forgive: { kind: 'flag', help: 'retire: also write off unaccepted claims' },
     undo: { kind: 'flag', help: 'retire: reinstate the site' },
   },
   examples: [
-    ['gridnode federation', 'what is in force'],
+    ['gridnode federation', 'show the current policy and allocations'],
     [
       'gridnode federation policy --witness a --witness b --witness c --witness d --authority a',
-      'four witnesses, of whom three are a quorum',
+      'set four witnesses with a quorum of three',
     ],
-    ['gridnode federation grant b.example physics 5000 --for 90d', 'an allocation'],
-    ['gridnode federation retire d.example', 'a member has left for good'],
+    [
+      'gridnode federation grant b.example physics 5000 --for 90d',
+      'grant an allocation for 90 days',
+    ],
+    ['gridnode federation retire d.example', 'retire a member that has left permanently'],
   ],
   run: runFederation,
 }
 
 async function runFederation(context: Context): Promise<number> {
-  const [verb, ...words] = context.args.words
-  switch (verb) {
+  const [action, ...positionals] = context.args.words
+  switch (action) {
     case undefined:
       return show(context)
     case 'policy':
-      return setPolicy(context, words)
+      return setPolicy(context, positionals)
     case 'grant':
-      return grant(context, words)
+      return grant(context, positionals)
     case 'retire':
-      return retire(context, words)
+      return retire(context, positionals)
     default:
-      throw usageFailure(`expected 'policy', 'grant' or 'retire', got '${verb}'`)
+      throw usageFailure(`expected 'policy', 'grant' or 'retire', got '${action}'`)
   }
 }
 
-function retire(context: Context, words: readonly string[]): Promise<number> {
-  if (words.length !== 1) throw usageFailure(`expected one SITE, got '${words.join(' ')}'`)
-  const site = siteOf(words[0]!, 'SITE')
+function retire(context: Context, positionals: readonly string[]): Promise<number> {
+  if (positionals.length !== 1)
+    throw usageFailure(`expected one SITE, got '${positionals.join(' ')}'`)
+  const site = siteOf(positionals[0]!, 'SITE')
   const [undo, forgive] = [context.args.flag('undo'), context.args.flag('forgive')]
-  if (undo && forgive) throw usageFailure('--undo and --forgive exclude each other')
+  if (undo && forgive) throw usageFailure('--undo and --forgive are mutually exclusive')
   return undo
     ? requestStatement(context, { site }, '/v1/federation/reinstate')
     : requestStatement(context, { site, forgive: forgive ? 1 : 0 }, '/v1/federation/retire')
@@ -78,52 +91,58 @@ function retire(context: Context, words: readonly string[]): Promise<number> {
 
 async function show(context: Context): Promise<number> {
   const { terminal, json } = context
-  const answer = await context.client().get<FederationResponse>('/v1/federation')
-  await terminal.out.write(json ? jsonText(answer) : federationText(context, answer))
+  const response = await context.client().get<FederationResponse>('/v1/federation')
+  await terminal.out.write(json ? jsonText(response) : federationText(context, response))
   return exitCodes.done
 }
 
-/** How many witnesses may be away. A payer that is a witness itself needs one signature less. */
-function awayText({
+/**
+ * Describes how many witnesses may be down. A payer that is itself a witness needs one cosignature
+ * fewer.
+ */
+function toleranceText({
   witnesses,
   quorum,
 }: Pick<NonNullable<FederationResponse['policy']>, 'witnesses' | 'quorum'>): string {
   if (quorum === 0) return ''
-  if (witnesses.length === 1) return `: ${witnesses[0]} itself can spend no allocation`
-  const away = witnesses.length - quorum
-  if (away > 0) return `: ${away} may be away`
-  return witnesses.length === 3 ? ': none may be away; with a fourth, 1 may' : ': none may be away'
+  if (witnesses.length === 1) return `: ${witnesses[0]} itself cannot spend allocations`
+  const spare = witnesses.length - quorum
+  if (spare > 0) return `: ${spare} may be down`
+  return witnesses.length === 3
+    ? ': all must be up; a fourth witness would allow 1 to be down'
+    : ': all must be up'
 }
 
-function federationText(context: Context, answer: FederationResponse): string {
+function federationText(context: Context, response: FederationResponse): string {
   const { style, terminal } = context
   const layout = { width: terminal.out.columns(), style }
-  const { policy } = answer
-  const title = `${style.bold(answer.name)}, founded by ${answer.founder}`
-  const parts = [`${title}\n  ${answer.federation}\n`]
+  const { policy } = response
+  const title = `${style.bold(response.name)}, founded by ${response.founder}`
+  const parts = [`${title}\n  ${response.federation}\n`]
   parts.push(
     policy
       ? `policy ${policy.version}\n  witnesses    ${policy.witnesses.join(', ') || 'none'}\n` +
-          `  quorum       ${policy.quorum} of ${policy.witnesses.length}${awayText(policy)}\n` +
+          `  quorum       ${policy.quorum} of ${policy.witnesses.length}${toleranceText(policy)}\n` +
           `  authorities  ${policy.authorities.join(', ') || 'none'}\n`
-      : `no policy yet: ${answer.founder} sets one by 'gridnode federation policy --witness SITE'\n`,
+      : `no policy: ${response.founder} can set one with 'gridnode federation policy --witness ` +
+          "SITE'\n",
   )
-  if (answer.grants.length > 0) {
+  if (response.grants.length > 0) {
     const amount = (value: string | undefined): string =>
       value === undefined ? '' : credits(value)
     parts.push(
       table(
         [
           { title: 'ALLOCATION' },
-          { title: 'OF' },
-          { title: 'BY' },
+          { title: 'GRANTEE' },
+          { title: 'AUTHORITY' },
           { title: 'AMOUNT', align: 'right' },
-          { title: 'HELD', align: 'right' },
+          { title: 'RESERVED', align: 'right' },
           { title: 'SPENT', align: 'right' },
           { title: 'FREE', align: 'right' },
           { title: 'UNTIL' },
         ],
-        answer.grants.map((one) => [
+        response.grants.map((one) => [
           one.name,
           one.grantee,
           one.authority,
@@ -138,21 +157,20 @@ function federationText(context: Context, answer: FederationResponse): string {
     )
   }
   parts.push(
-    answer.cosigned.length === 0
-      ? 'no witness has signed a head of this ledger yet: ' +
-          `${plural(answer.entries, 'entry', 'entries')}\n`
+    response.cosigned.length === 0
+      ? `no witness has cosigned this ledger yet (${plural(response.entries, 'entry', 'entries')})\n`
       : table(
           [
             { title: 'WITNESS' },
-            { title: 'SIGNED OUR FIRST', align: 'right' },
+            { title: 'COSIGNED', align: 'right' },
             { title: 'AT' },
-            { title: 'ITS LEDGER HERE', align: 'right' },
+            { title: 'COSIGNED BY US', align: 'right' },
           ],
-          answer.cosigned.map(({ site, size, seconds }) => [
+          response.cosigned.map(({ site, size, seconds }) => [
             site,
             `${size} entries`,
             instant(seconds * 1_000),
-            String(answer.held.find((one) => one.site === site)?.size ?? ''),
+            String(response.held.find((one) => one.site === site)?.size ?? ''),
           ]),
           layout,
         ),
@@ -160,44 +178,44 @@ function federationText(context: Context, answer: FederationResponse): string {
   return parts.join('\n')
 }
 
-async function setPolicy(context: Context, words: readonly string[]): Promise<number> {
+async function setPolicy(context: Context, positionals: readonly string[]): Promise<number> {
   const { args, terminal, json } = context
-  if (words.length > 0) throw usageFailure(`expected options only, got '${words[0]}'`)
+  if (positionals.length > 0) throw usageFailure(`unexpected argument '${positionals[0]}'`)
   const witnesses = args.list('witness').map((name) => siteOf(name, '--witness'))
   const authorities = args.list('authority').map((name) => siteOf(name, '--authority'))
   if (witnesses.length === 0 && args.value('quorum') !== '0') {
     throw usageFailure(
-      "expected --witness SITE, best of four sites; 'gridnode federation' shows " +
-        'the policy that is in force, and --quorum 0 sets one without witnesses',
+      '--witness SITE is required, preferably four times; use --quorum 0 for a policy without ' +
+        "witnesses, or 'gridnode federation' to show the current policy",
     )
   }
-  const least = witnesses.length === 0 ? 0 : Math.floor((2 * witnesses.length) / 3) + 1
-  const quorum = numberOption(args, 'quorum', { min: 0 }) ?? least
-  const isQuorum = quorum >= least && quorum <= witnesses.length
+  const minimum = witnesses.length === 0 ? 0 : Math.floor((2 * witnesses.length) / 3) + 1
+  const quorum = numberOption(args, 'quorum', { min: 0 }) ?? minimum
+  const isQuorum = quorum >= minimum && quorum <= witnesses.length
   if (!isQuorum) {
     throw usageFailure(
       `--quorum: expected more than two thirds of the ${witnesses.length} ` +
-        `witnesses, from ${least} to ${witnesses.length}, got ${quorum}`,
+        `witnesses, from ${minimum} to ${witnesses.length}, got ${quorum}`,
     )
   }
   const body = { witnesses, quorum, authorities }
   const client = context.client()
-  const answer = await client.post<{ readonly sid: string }>('/v1/federation/policy', body)
+  const response = await client.post<{ readonly sid: string }>('/v1/federation/policy', body)
   await terminal.out.write(
     json
-      ? jsonText(answer)
-      : `the policy is set: ${quorum} of ${plural(witnesses.length, 'witness', 'witnesses')}` +
-          `${awayText(body)}\n` +
-          `  statement ${answer.sid}\n`,
+      ? jsonText(response)
+      : `policy set: ${quorum} of ` +
+          `${plural(witnesses.length, 'witness', 'witnesses')}${toleranceText(body)}\n  statement ` +
+          `${response.sid}\n`,
   )
   return exitCodes.done
 }
 
-async function grant(context: Context, words: readonly string[]): Promise<number> {
+async function grant(context: Context, positionals: readonly string[]): Promise<number> {
   const { args, terminal, json } = context
-  const [name = '', allocation = '', text = '', ...more] = words
-  if (words.length < 3 || more.length > 0) {
-    throw usageFailure(`expected SITE NAME CREDITS, got '${words.join(' ')}'`)
+  const [name = '', allocation = '', text = '', ...more] = positionals
+  if (positionals.length < 3 || more.length > 0) {
+    throw usageFailure(`expected SITE NAME CREDITS, got '${positionals.join(' ')}'`)
   }
   const grantee = siteOf(name, 'SITE')
   const amount = parseCredits(text)
@@ -206,7 +224,7 @@ async function grant(context: Context, words: readonly string[]): Promise<number
   }
   const seconds = parseDurationSeconds(args.value('for') ?? '365d')
   if (seconds === undefined || seconds < 1) {
-    throw usageFailure(`--for: expected a time such as 90d or 12h, got '${args.value('for')}'`)
+    throw usageFailure(`--for: expected a duration such as 90d or 12h, got '${args.value('for')}'`)
   }
   const starts = terminal.nowEpochMs()
   const body = {
@@ -217,8 +235,8 @@ async function grant(context: Context, words: readonly string[]): Promise<number
     until: starts + seconds * 1_000,
   }
   const client = context.client()
-  const answer = await client.post<{ readonly sid: string }>('/v1/federation/grants', body)
-  await terminal.out.write(json ? jsonText(answer) : grantText(body, amount, answer.sid))
+  const response = await client.post<{ readonly sid: string }>('/v1/federation/grants', body)
+  await terminal.out.write(json ? jsonText(response) : grantText(body, amount, response.sid))
   return exitCodes.done
 }
 
@@ -228,12 +246,12 @@ function grantText(
   sid: string,
 ): string {
   return (
-    `${body.grantee} may spend ${formatCredits(amount)} as ${body.name} until ` +
+    `granted ${body.grantee} the allocation ${body.name}: ${formatCredits(amount)} until ` +
     `${instant(body.until)}\n  statement ${sid}\n`
   )
 }
 
 function siteOf(name: string, what: string): string {
   if (parseSiteName(name) !== undefined) return name
-  throw usageFailure(`${what}: expected a site's name such as b.example, got '${name}'`)
+  throw usageFailure(`${what}: expected a site name such as b.example, got '${name}'`)
 }

@@ -1,4 +1,4 @@
-// `gridnode fetch`: copies the results of a job into a directory.
+// `gridnode fetch`: downloads the results of a job into a directory.
 
 import type { ResultFile } from '../../node/http/api/jobs.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
@@ -12,26 +12,27 @@ import { unreturnedText } from '../jobs/unreturned-text.ts'
 export const fetch: Command = {
   usage: ['[options] JOB [DIR]'],
   about:
-    'Writes the results of a job that are at this node into DIR (default: a directory named by ' +
-    'the id). Those of an array lie in a directory a task. Standard output and error are stdout ' +
-    'and stderr, or where the script of a scheduler puts them.',
+    'Downloads the available results of a job into DIR (default: a directory named after the ' +
+    'job id). Each task of an array has its own subdirectory. Standard output and standard ' +
+    "error are saved as stdout and stderr, unless the script's scheduler directives name other " +
+    'files.',
   options: {
-    list: { kind: 'flag', short: 'l', help: 'only list the files' },
-    force: { kind: 'flag', short: 'f', help: 'overwrite files that are there' },
+    list: { kind: 'flag', short: 'l', help: 'list the files without downloading them' },
+    force: { kind: 'flag', short: 'f', help: 'overwrite existing files' },
   },
   examples: [
-    ['gridnode fetch 3f2a', 'into ./3f2a91c0b7d4'],
-    ['gridnode fetch 3f2a results', 'into ./results'],
-    ['gridnode fetch --list 3f2a', 'what there is'],
+    ['gridnode fetch 3f2a', 'download into ./3f2a91c0b7d4'],
+    ['gridnode fetch 3f2a results', 'download into ./results'],
+    ['gridnode fetch --list 3f2a', 'list the available results'],
   ],
   run: runFetch,
 }
 
 async function runFetch(context: Context): Promise<number> {
   const { args, terminal, json } = context
-  const [word, into, ...more] = args.words
+  const [jobArg, into, ...more] = args.words
   if (more.length > 0) throw usageFailure(`expected JOB and DIR, got ${args.words.join(' ')}`)
-  const home = await homeOf(context, word)
+  const home = await homeOf(context, jobArg)
   const { job } = home
   if (args.flag('list')) return listResults(context, await home.results(false))
   const target = into ?? job
@@ -42,7 +43,7 @@ async function runFetch(context: Context): Promise<number> {
   })
   const text =
     fetched.files === 0
-      ? `job ${job} has no results here yet; '${context.suggest('status', job)}' says why\n`
+      ? `job ${job} has no results yet; see '${context.suggest('status', job)}'\n`
       : `${plural(fetched.files, 'file')}, ${formatBytes(fetched.sizeBytes)}, in ${target}\n`
   await terminal.out.write(json ? jsonText({ job, ...fetched }) : text)
   if (!json) await terminal.err.write(unreturnedText(context, home.detail))
@@ -53,7 +54,7 @@ async function listResults(context: Context, files: readonly ResultFile[]): Prom
   const { terminal, json, style } = context
   const text =
     files.length === 0
-      ? 'no results are here yet\n'
+      ? 'no results yet\n'
       : table(
           [
             { title: 'SIZE', align: 'right' },

@@ -1,4 +1,5 @@
-// `gridnode guests`: lists jobs of other sites that run here, and lets the administrator end them.
+// `gridnode guests`: lists the guest jobs at this site, and lets the administrator cancel or block
+// them.
 
 import type { GuestRow, GuestsEnded, GuestsResponse } from '../../node/http/api/guests.ts'
 import type { BlockRow } from '../../node/http/api/relations.ts'
@@ -18,49 +19,57 @@ export const guests: Command = {
     'blocked',
   ],
   about:
-    'Lists the jobs of other sites that are here: home, owner, cores in use, since when, the id ' +
-    "at the local scheduler, and the credits that the home has set aside. 'cancel' ends one of " +
-    'them: its home places the tasks elsewhere, and its owner reads the reason in status and ' +
-    'why. ID is the id of the job, or what the scheduler calls it. For a day this site starts ' +
-    "nothing more of that job. 'block' ends and refuses all jobs of a site or of one of its " +
-    "users until 'unblock'; the allocations of a blocked site are refused, too. 'blocked' " +
-    'lists the blocks.',
+    'Lists jobs from other sites with their home, owner, cores in use, age, local scheduler ' +
+    "id, and the credits reserved by the home (HELD). 'cancel' terminates a job at this site: its " +
+    "home places the tasks elsewhere, the owner sees the reason in 'status' and 'why', and " +
+    'this site starts no tasks of the job for one day. ID is the job id or the local scheduler ' +
+    "id. 'block' cancels and refuses all jobs of a site or user until 'unblock'; a blocked " +
+    "site's allocations are also refused. 'blocked' lists the current blocks.",
   renamedSubcommands: { cancel: 'end' },
   options: {
-    reason: { kind: 'value', value: 'TEXT', help: "with cancel, block: why, for the job's owner" },
-    limit: { kind: 'value', short: 'n', value: 'N', help: 'at most so many (default: 1000)' },
+    reason: {
+      kind: 'value',
+      value: 'TEXT',
+      help: "cancel, block: reason shown to the job's owner",
+    },
+    limit: {
+      kind: 'value',
+      short: 'n',
+      value: 'N',
+      help: 'maximum number of jobs (default: 1000)',
+    },
   },
   examples: [
-    ['gridnode guests', 'whose jobs run on this cluster'],
+    ['gridnode guests', 'list the guest jobs on this cluster'],
     ['gridnode guests cancel 48213 --reason "it fills /scratch"', 'cancel by local job id'],
-    ['gridnode guests block eve@b.example --reason "mining"', 'refuse one guest from now on'],
+    ['gridnode guests block eve@b.example --reason "mining"', 'refuse all jobs of one user'],
   ],
   run: runGuests,
 }
 
 async function runGuests(context: Context): Promise<number> {
   const { args, terminal, json } = context
-  const [verb, id, ...more] = args.words
+  const [action, id, ...more] = args.words
   const reason = args.value('reason')
-  if (verb === 'block' || verb === 'unblock') return changeBlock(context, verb)
-  if (verb === 'blocked' && id === undefined && reason === undefined) return listBlocks(context)
-  if (verb !== undefined) {
-    if (verb !== 'end' || id === undefined || more.length > 0) {
+  if (action === 'block' || action === 'unblock') return changeBlock(context, action)
+  if (action === 'blocked' && id === undefined && reason === undefined) return listBlocks(context)
+  if (action !== undefined) {
+    if (action !== 'end' || id === undefined || more.length > 0) {
       throw usageFailure('expected: gridnode guests, or gridnode guests cancel ID --reason TEXT')
     }
     if (reason === undefined || reason.trim() === '') {
-      throw usageFailure('--reason is needed: the owner of the job reads it')
+      throw usageFailure('--reason is required; it is shown to the owner of the job')
     }
-    return end(context, id, reason.trim())
+    return cancelGuest(context, id, reason.trim())
   }
-  if (reason !== undefined) throw usageFailure('--reason belongs to: gridnode guests cancel ID')
+  if (reason !== undefined) throw usageFailure("--reason is valid only with 'cancel' and 'block'")
   const limit = numberOption(args, 'limit', { max: 10_000 }) ?? 1_000
-  const answer = await context.client().get<GuestsResponse>('/v1/guests', { limit })
-  await terminal.out.write(json ? jsonText(answer) : listText(context, answer))
+  const response = await context.client().get<GuestsResponse>('/v1/guests', { limit })
+  await terminal.out.write(json ? jsonText(response) : listText(context, response))
   return exitCodes.done
 }
 
-function changeBlock(context: Context, verb: 'block' | 'unblock'): Promise<number> {
+function changeBlock(context: Context, action: 'block' | 'unblock'): Promise<number> {
   const [, name = '', ...more] = context.args.words
   const at = name.lastIndexOf('@')
   const site = parseSiteName(name.slice(at + 1))
@@ -68,12 +77,13 @@ function changeBlock(context: Context, verb: 'block' | 'unblock'): Promise<numbe
     throw usageFailure(`expected SITE or USER@SITE, got '${[name, ...more].join(' ')}'`)
   }
   const reason = context.args.value('reason')?.trim()
-  if (verb === 'block' && !reason) {
-    throw usageFailure('--reason is needed: the owner of the job reads it')
+  if (action === 'block' && !reason) {
+    throw usageFailure('--reason is required; it is shown to the owner of the job')
   }
-  if (verb === 'unblock' && reason !== undefined) throw usageFailure('unblock takes no --reason')
+  if (action === 'unblock' && reason !== undefined)
+    throw usageFailure('unblock does not take --reason')
   const body = { site, ...(at > 0 && { user: name.slice(0, at) }), ...(reason && { reason }) }
-  const path = verb === 'block' ? '/v1/guests/block' : '/v1/guests/unblock'
+  const path = action === 'block' ? '/v1/guests/block' : '/v1/guests/unblock'
   return requestStatement(context, body, path)
 }
 
@@ -84,7 +94,7 @@ async function listBlocks(context: Context): Promise<number> {
     json
       ? jsonText(rows)
       : rows.length === 0
-        ? 'nobody is blocked\n'
+        ? 'no sites or users are blocked\n'
         : table(
             [{ title: 'BLOCKED' }, { title: 'SINCE' }, { title: 'REASON', shrinkTo: 10 }],
             rows.map(({ site, user, reason, sinceEpochMs }) => [
@@ -98,21 +108,21 @@ async function listBlocks(context: Context): Promise<number> {
   return exitCodes.done
 }
 
-async function end(context: Context, id: string, reason: string): Promise<number> {
+async function cancelGuest(context: Context, id: string, reason: string): Promise<number> {
   const ended = await context.client().post<GuestsEnded>('/v1/guests/end', { id, reason })
   const { job, owner, home, tasks } = ended
   await context.terminal.out.write(
     context.json
       ? jsonText(ended)
       : `${plural(tasks, 'task')} of job ${job} of ${printable(owner)} at ${home} ` +
-          `${tasks === 1 ? 'is' : 'are'} being ended\n`,
+          `${tasks === 1 ? 'is' : 'are'} being cancelled\n`,
   )
   return exitCodes.done
 }
 
 function listText(context: Context, { guests: rows, total }: GuestsResponse): string {
   const { terminal, style } = context
-  if (rows.length === 0) return 'no jobs of other sites are here\n'
+  if (rows.length === 0) return 'no guest jobs\n'
   const now = terminal.nowEpochMs()
   const text = table(
     [

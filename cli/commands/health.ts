@@ -1,5 +1,5 @@
-// `gridnode health`, `metrics` and `version`: the state of a site and of its program, for people,
-// cron and monitoring programs.
+// `gridnode health`, `metrics` and `version`: report the state of a site and its daemon to users,
+// cron and monitoring systems.
 
 import { accessSync, constants, existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -14,28 +14,31 @@ import type { Terminal } from '../base/terminal.ts'
 export const health: Command = {
   usage: ['[options]'],
   about:
-    'Says what is wrong at this site, the gravest first, each with the command that mends it. ' +
-    'The first line and the exit code follow the Nagios conventions: 0 OK, 1 WARNING, 2 ' +
-    'CRITICAL (also when the daemon is not running or does not respond), 3 UNKNOWN (wrong ' +
-    'arguments, no site in the directory, or no permission).',
+    'Lists the problems at this site, most severe first, each with a suggested fix. The first ' +
+    'line and the exit code follow the Nagios conventions: 0 OK, 1 WARNING, 2 CRITICAL (also ' +
+    'if the daemon is not running or does not respond), 3 UNKNOWN (invalid arguments, no site ' +
+    'in the directory, or permission denied).',
   options: {
-    quiet: { kind: 'flag', short: 'q', help: 'print nothing if all is well, for cron' },
+    quiet: { kind: 'flag', short: 'q', help: 'print nothing if the state is OK (for cron)' },
     timeout: {
       kind: 'value',
       short: 't',
       value: 'TIME',
-      help: 'wait this long for the daemon (default 10s)',
+      help: 'time to wait for the daemon (default: 10s)',
     },
     'test-mail': {
       kind: 'value',
       value: 'ADDRESS',
-      help: 'have the running daemon send a test mail instead',
+      help: 'send a test email through the daemon instead',
     },
   },
   examples: [
-    ['gridnode health', 'each morning'],
-    ['gridnode health --quiet', 'from cron, which mails what is printed'],
-    ['gridnode health --test-mail admin@uni.example', 'checks notify.mail; for the administrator'],
+    ['gridnode health', 'check the site'],
+    ['gridnode health --quiet', 'run from cron, which mails any output'],
+    [
+      'gridnode health --test-mail admin@uni.example',
+      'test the notify.mail setting (administrators only)',
+    ],
   ],
   report: reportFailure,
   run: runHealth,
@@ -49,16 +52,16 @@ class DaemonDown extends CommandFailure {}
 
 async function runHealth(context: Context): Promise<number> {
   const { args, terminal, json } = context
-  if (args.words.length > 0) throw usageFailure(`expected no words, got ${args.words.join(' ')}`)
+  if (args.words.length > 0) throw usageFailure(`unexpected argument '${args.words.join(' ')}'`)
   const to = args.value('test-mail')
   if (to !== undefined) return sendTestMail(context, to)
-  const answer = await requestHealth(context, timeoutSeconds(args.value('timeout') ?? '10'))
-  const isQuiet = args.flag('quiet') && answer.state === 'ok'
-  if (!isQuiet) await terminal.out.write(json ? jsonText(answer) : healthText(context, answer))
-  return codes[answer.state]
+  const response = await requestHealth(context, timeoutSeconds(args.value('timeout') ?? '10'))
+  const isQuiet = args.flag('quiet') && response.state === 'ok'
+  if (!isQuiet) await terminal.out.write(json ? jsonText(response) : healthText(context, response))
+  return codes[response.state]
 }
 
-/** A bare number is seconds, as with every monitoring plugin. */
+/** A number without a unit is in seconds, as in other monitoring plugins. */
 function timeoutSeconds(text: string): number {
   const seconds = /^\d+$/.test(text) ? Number(text) : parseDurationSeconds(text)
   if (seconds !== undefined && seconds >= 1 && seconds <= timeoutSecondsMax) return seconds
@@ -83,8 +86,9 @@ async function requestHealth(
         `the daemon of ${directory} did not respond within ${seconds} s`,
       )
     }
-    const isAway = error instanceof CommandFailure && error.exitCode === exitCodes.unreachable
-    if (!isAway || !isAccessibleSite(directory)) throw error
+    const isUnreachable =
+      error instanceof CommandFailure && error.exitCode === exitCodes.unreachable
+    if (!isUnreachable || !isAccessibleSite(directory)) throw error
     throw new DaemonDown(codes.critical, error.code, error.message)
   }
 }
@@ -100,7 +104,7 @@ function isAccessibleSite(directory: string): boolean {
   }
 }
 
-/** Monitoring programs read only stdout. */
+/** Reports on stdout, because monitoring systems ignore stderr. */
 async function reportFailure(error: unknown, terminal: Terminal, json: boolean): Promise<number> {
   const state = error instanceof DaemonDown ? 'critical' : 'unknown'
   const message = messageOf(error)
@@ -113,27 +117,27 @@ async function reportFailure(error: unknown, terminal: Terminal, json: boolean):
 }
 
 async function sendTestMail({ client, terminal, json }: Context, to: string): Promise<number> {
-  const answer = await client().post<{ readonly to: string }>('/v1/mail/test', { to })
+  const response = await client().post<{ readonly to: string }>('/v1/mail/test', { to })
   await terminal.out.write(
-    json ? jsonText(answer) : `OK: the mail program accepted a test mail to ${printable(to)}\n`,
+    json ? jsonText(response) : `OK: the mail program accepted a test mail to ${printable(to)}\n`,
   )
   return codes.ok
 }
 
-function healthText(context: Context, answer: HealthResponse): string {
-  const { site, state, findings, peersUp, peersKnown } = answer
+function healthText(context: Context, response: HealthResponse): string {
+  const { site, state, findings, peersUp, peersKnown } = response
   const [worst] = findings
-  const told = findings.filter(({ severity }) => severity !== 'info').length
+  const problemCount = findings.filter(({ severity }) => severity !== 'info').length
   const condition = findings.some(({ check }) => check === 'drained') ? 'drained' : 'well'
   const summary =
     worst === undefined || state === 'ok'
       ? `${site} is ${condition}, ${peersUp} of ${plural(peersKnown, 'other site')} can be reached`
-      : `${worst.text}${told > 1 ? `; and ${told - 1} more` : ''}`
+      : `${worst.text}${problemCount > 1 ? `; and ${problemCount - 1} more` : ''}`
   const lines = findings.map((finding) => findingText(context, finding))
   return `${state.toUpperCase()}: ${firstLine(summary)}\n${lines.join('')}`
 }
 
-/** Monitoring programs read the text after a bar as figures, so there must be none. */
+/** Replaces `|`, because monitoring systems parse the text after it as performance data. */
 function firstLine(text: string): string {
   return printable(text).replaceAll('|', '/').replaceAll(/\s+/g, ' ')
 }
@@ -145,8 +149,8 @@ function findingText(
   const width = Math.min(terminal.out.columns(), 100) - 4
   const paint = severity === 'critical' ? style.red : severity === 'warning' ? style.yellow : plain
   const since = sinceEpochMs === undefined ? '' : ` for ${age(sinceEpochMs, terminal.nowEpochMs())}`
-  const words = [...wrap(printable(text), width), ...wrap(`→ ${printable(todo)}`, width)]
-  return `\n${paint(severity)} ${check}${since}\n${words.map((line) => `  ${line}\n`).join('')}`
+  const wrapped = [...wrap(printable(text), width), ...wrap(`→ ${printable(todo)}`, width)]
+  return `\n${paint(severity)} ${check}${since}\n${wrapped.map((line) => `  ${line}\n`).join('')}`
 }
 
 function plain(text: string): string {
@@ -156,16 +160,16 @@ function plain(text: string): string {
 export const metrics: Command = {
   usage: ['[options]'],
   about:
-    'Prints the metrics of the node in the text format of Prometheus: the same as /metrics under ' +
-    'metrics.listen in the config, for sites that want no port. The process_* metrics are left ' +
-    'out, because node_exporter has its own of those names.',
+    "Prints the daemon's metrics in the Prometheus text format. This is an alternative to the " +
+    '/metrics endpoint (metrics.listen) for sites that do not want to open a port. The ' +
+    'process_* metrics are omitted, because node_exporter exports metrics with the same names.',
   options: {},
   examples: [
-    ['gridnode metrics | grep problems', 'what is wrong, for a program'],
+    ['gridnode metrics | grep problems', 'show the problem counts'],
     [
       'gridnode metrics > /var/lib/node_exporter/gridnode.prom.new && ' +
         'mv /var/lib/node_exporter/gridnode.prom.new /var/lib/node_exporter/gridnode.prom',
-      'each minute, for the textfile collector of node_exporter',
+      'run every minute for the textfile collector of node_exporter',
     ],
   ],
   run: runMetrics,
@@ -178,7 +182,7 @@ async function runMetrics({ args, client, terminal, json }: Context): Promise<nu
         "site's state or 'gridnode version --json' for its counters",
     )
   }
-  if (args.words.length > 0) throw usageFailure(`expected no words, got ${args.words.join(' ')}`)
+  if (args.words.length > 0) throw usageFailure(`unexpected argument '${args.words.join(' ')}'`)
   const parts: Uint8Array[] = []
   for await (const part of client().bytes('/v1/metrics')) parts.push(part)
   const text = Buffer.concat(parts).toString()
@@ -189,10 +193,10 @@ async function runMetrics({ args, client, terminal, json }: Context): Promise<nu
 export const version: Command = {
   usage: ['[options]'],
   about:
-    'Prints the version of this program and, if it runs, of the node; with --json also what the ' +
-    'node has counted.',
+    'Prints the version of the client and, if it is running, of the daemon. With --json, the ' +
+    "output also includes the daemon's counters.",
   options: {},
-  examples: [['gridnode version', 'for a report']],
+  examples: [['gridnode version', 'print the versions, for example for a bug report']],
   run: runVersion,
 }
 
@@ -202,10 +206,10 @@ async function runVersion(context: Context): Promise<number> {
   try {
     node = await context.client().get<NodeInfo>('/v1/info')
   } catch {
-    // Without a node, only the program's own version is printed.
+    // If the daemon is unreachable, only the client version is printed.
   }
   const text = node
-    ? `gridnode ${own}\nnode ${node.version} of ${node.site}, process ${node.pid}\n`
+    ? `gridnode ${own}\ndaemon ${node.version} of ${node.site}, process ${node.pid}\n`
     : `gridnode ${own}\n`
   const shown = { version: own, node_js: process.versions.node, ...(node ? { node } : {}) }
   await context.terminal.out.write(context.json ? jsonText(shown) : text)

@@ -1,4 +1,4 @@
-// `gridnode init`: makes the data directory of a new site, with its keys and its config.
+// `gridnode init`: creates the data directory of a new site, with its keys and configuration.
 
 import { parseBytes } from '../../protocol/base/units.ts'
 import { accountPattern } from '../../protocol/rules/jobs/users/account-map.ts'
@@ -11,22 +11,22 @@ import { jsonText } from '../base/output.ts'
 export const init: Command = {
   usage: ['[options] --found FEDERATION SITE', '[options] SITE'],
   about:
-    'Makes the data directory of a site: keys that only you can read, a configuration with ' +
-    'comments, and with --found the ledger of a new federation. Without it the site can ' +
-    "'gridnode join' one. Looks for a batch scheduler and software modules and configures what " +
-    'it finds. Never touches a directory that has anything in it. SITE is a name such as ' +
-    'cluster.department.example.',
+    'Creates the data directory of a site, with private keys and a commented configuration ' +
+    'file. With --found, it also creates the ledger of a new federation; otherwise, use ' +
+    "'gridnode join' to join an existing one. The batch scheduler and environment modules are " +
+    'detected and configured automatically. A directory that is not empty is never modified. ' +
+    'SITE is a name such as cluster.department.example.',
   options: {
-    found: { kind: 'value', value: 'NAME', help: 'found a new federation of this name' },
+    found: { kind: 'value', value: 'NAME', help: 'create a new federation with this name' },
     scheduler: {
       kind: 'value',
       value: 'KIND',
-      help: 'slurm, grid-engine, pbs, torque, lsf, htcondor or embedded (default: what answers)',
+      help: 'slurm, grid-engine, pbs, torque, lsf, htcondor or embedded (default: detect)',
     },
     listen: {
       kind: 'list',
       value: 'ADDRESS',
-      help: 'where to take connections (default: all addresses, port 7700; repeat)',
+      help: 'listen address (repeatable; default: all addresses, port 7700)',
     },
     cores: {
       kind: 'value',
@@ -43,17 +43,17 @@ export const init: Command = {
     'job-accounts': {
       kind: 'value',
       value: 'NAMES',
-      help: 'run tasks under these accounts (with commas): each user gets one of several',
+      help: 'comma-separated accounts that run tasks; each user is mapped to one',
     },
-    set: { kind: 'list', value: 'KEY=VALUE', help: 'any other key of the config (repeat)' },
+    set: { kind: 'list', value: 'KEY=VALUE', help: 'set a configuration key (repeatable)' },
   },
   examples: [
-    ['gridnode init --found physics a.physics.example', 'the first site of a federation'],
+    ['gridnode init --found physics a.physics.example', 'create the first site of a federation'],
     [
       'gridnode init --job-accounts grid1,grid2 --set staging.jobs=/shared/grid b.physics.example',
-      'a cluster',
+      'create a site for a cluster with a shared file system',
     ],
-    ['gridnode init --set market.window=200ms c.example', 'with one more key'],
+    ['gridnode init --set market.window=200ms c.example', 'set an additional configuration key'],
   ],
   run: runInit,
 }
@@ -63,36 +63,39 @@ async function runInit(context: Context): Promise<number> {
   const [site, ...more] = args.words
   if (site === undefined || more.length > 0) {
     throw usageFailure(
-      "expected one site's name such as cluster.department.example. The first site founds the " +
-        "federation: 'gridnode init --found NAME SITE'; those that join it: 'gridnode init SITE'",
+      "expected one site name, such as cluster.department.example. Use 'gridnode init --found " +
+        "NAME SITE' for the first site of a federation, and 'gridnode init SITE' for a site that " +
+        'will join one.',
     )
   }
   const enroll = await import('../../node/site/enroll.ts')
-  const made = await enroll.init({ directory, site, ...choices(args) })
+  const created = await enroll.init({ directory, site, ...configOptions(args) })
   if (json) {
-    await terminal.out.write(jsonText(made))
+    await terminal.out.write(jsonText(created))
     return exitCodes.done
   }
   const next =
-    made.federation === undefined
+    created.federation === undefined
       ? [`${context.suggest('join', 'TOKEN')}   with a token from a member (gridnode invite)`]
       : []
   next.push(context.suggest('start'))
-  if (made.federation !== undefined) {
-    next.push(`${context.suggest('invite')}   for a token by which another site joins`)
+  if (created.federation !== undefined) {
+    next.push(`${context.suggest('invite')}   to create a token for another site`)
   }
-  const founded = made.federation === undefined ? '' : `\nfederation ${made.federation}`
+  const founded = created.federation === undefined ? '' : `\nfederation ${created.federation}`
   const lines = [
-    `site ${made.site} made in ${made.directory}${founded}`,
-    `configuration: ${made.configPath}`,
-    ...made.notes.map((note) => `note: ${note}`),
+    `site ${created.site} created in ${created.directory}${founded}`,
+    `configuration: ${created.configPath}`,
+    ...created.notes.map((note) => `note: ${note}`),
     `next:\n${next.map((line) => `  ${line}`).join('\n')}`,
   ]
   await terminal.out.write(`${lines.join('\n')}\n`)
   return exitCodes.done
 }
 
-/** A value as TOML: a shell has removed the quotes of `--set market.window="200ms"`. */
+/**
+ * Converts a value to TOML, because the shell removes the quotes in `--set market.window="200ms"`.
+ */
 function tomlOf(value: string): string {
   const isToml = /^(["'[{].*|true|false|[+-]?(0|[1-9][0-9_]*)(\.[0-9]+)?)$/.test(value)
   return isToml ? value : JSON.stringify(value)
@@ -114,7 +117,7 @@ function accountKeys(list: string | undefined): (readonly [string, string])[] {
 
 const kinds = ['embedded', 'slurm', 'grid-engine', 'pbs', 'torque', 'lsf', 'htcondor'] as const
 
-interface Choices {
+interface ConfigOptions {
   readonly found?: string
   readonly scheduler?: (typeof kinds)[number]
   readonly look?: boolean
@@ -124,8 +127,8 @@ interface Choices {
   readonly set?: Readonly<Record<string, string>>
 }
 
-/** The options that go into the config. They are checked when it is written. */
-function choices(args: Arguments): Choices {
+/** Returns the options that go into the configuration. They are validated when it is written. */
+function configOptions(args: Arguments): ConfigOptions {
   const found = args.value('found')
   const named = args.value('scheduler')
   const scheduler = kinds.find((kind) => kind === named)
@@ -139,7 +142,7 @@ function choices(args: Arguments): Choices {
   const memory = args.value('memory')
   const memoryBytes = memory === undefined ? undefined : parseBytes(memory)
   if (memory !== undefined && memoryBytes === undefined) {
-    throw usageFailure(`--memory: expected a size with its unit such as 4GiB, got '${memory}'`)
+    throw usageFailure(`--memory: expected a size with a unit, such as 4GiB, got '${memory}'`)
   }
   const given = args.list('set').map((text) => {
     const at = text.indexOf('=')
@@ -148,7 +151,7 @@ function choices(args: Arguments): Choices {
   })
   const set = [...accountKeys(args.value('job-accounts')), ...given]
   const listen = args.list('listen')
-  // With a number of cores or memory for jobs, this machine is meant.
+  // --cores or --memory implies the embedded scheduler.
   const machine = scheduler === undefined && (cores !== undefined || memoryBytes !== undefined)
   return {
     ...(machine ? { scheduler: 'embedded' } : { look: true }),

@@ -1,5 +1,5 @@
-// `gridnode hold`, `release`, `suspend`, `resume`, `requeue`, `signal` and `move`: change a job by
-// requests that its owner signs. They work at any node of the federation.
+// `gridnode hold`, `release`, `suspend`, `resume`, `requeue`, `signal` and `move`: control a job
+// with requests signed by its owner. They work at any site of the federation.
 
 import { parseSiteName } from '../../protocol/base/ids.ts'
 import { nearest } from '../../protocol/base/nearest.ts'
@@ -10,11 +10,12 @@ import { filterOptions, runVerb, verbOptions } from '../jobs/control-command.ts'
 
 const jobsUsage = ['[options] JOB...', '[options] --name NAME']
 const jobNotes =
-  'JOB is an id or the first 4 or more digits of one, with tasks behind it as in ' +
-  '3f2a[3-5] and, where its home is another site, that as in 3f2a@b.example. Options choose many ' +
-  'jobs instead: your own, unless they name a user. Exit code 1 when something was refused.'
+  'JOB is a job id or a prefix of at least 4 digits. Append task indices as in 3f2a[3-5], and ' +
+  'a remote home site as in 3f2a@b.example. Filter options select multiple jobs instead; they ' +
+  'match only your jobs unless you specify a user. The exit code is 1 if any request was ' +
+  'rejected.'
 
-function plain(verb: Verb, about: string, examples: Command['examples']): Command {
+function controlCommand(verb: Verb, about: string, examples: Command['examples']): Command {
   return {
     usage: jobsUsage,
     about,
@@ -25,49 +26,51 @@ function plain(verb: Verb, about: string, examples: Command['examples']): Comman
   }
 }
 
-export const hold = plain(
+export const hold = controlCommand(
   'hold',
-  'Keeps tasks from being started: what waits is not placed, what waits in the queue of a site ' +
-    'is held there. What runs, runs on.',
+  'Prevents pending tasks from starting. Tasks that have not been placed stay at the home, and ' +
+    'tasks queued at a site are held there. Running tasks are not affected.',
   [
-    ['gridnode hold 3f2a', 'all of a job'],
-    ['gridnode hold 3f2a[10-19]', 'some tasks of an array'],
+    ['gridnode hold 3f2a', 'hold an entire job'],
+    ['gridnode hold 3f2a[10-19]', 'hold some tasks of an array'],
   ],
 )
 
-export const release = plain('release', 'Takes a hold back, or that of gridnode submit --hold.', [
-  ['gridnode release 3f2a', 'all that is held of it'],
-])
-
-export const suspend = plain(
-  'suspend',
-  'Stops running tasks where they are, until resume. They keep their slots and are charged for; ' +
-    'their walltime may run on, which depends on the scheduler. After --start-within, the ' +
-    'walltime and an hour together they are placed again.',
-  [['gridnode suspend 3f2a[7]', 'one task']],
+export const release = controlCommand(
+  'release',
+  "Releases a job hold set by 'gridnode hold' or 'gridnode submit --hold'.",
+  [['gridnode release 3f2a', 'release all held tasks of a job']],
 )
 
-export const resume = plain('resume', 'Lets suspended tasks go on.', [
-  ['gridnode resume 3f2a[7]', 'one task'],
+export const suspend = controlCommand(
+  'suspend',
+  'Suspends running tasks until they are resumed. Suspended tasks keep their slots and are ' +
+    'still charged. Depending on the scheduler, their walltime may continue to elapse. They are ' +
+    'placed again after the sum of --start-within, the walltime and one hour.',
+  [['gridnode suspend 3f2a[7]', 'suspend one task']],
+)
+
+export const resume = controlCommand('resume', 'Resumes suspended tasks.', [
+  ['gridnode resume 3f2a[7]', 'resume one task'],
 ])
 
-export const requeue = plain(
+export const requeue = controlCommand(
   'requeue',
-  'Ends tasks at their sites and places them again; what they ran is charged, what they wrote is ' +
-    'lost. It does not count as a failed attempt. Their sites may be the same ones: see move.',
-  [['gridnode requeue 3f2a[7]', 'start one task anew']],
+  'Terminates tasks and places them again. The time already used is charged, and their output ' +
+    'is discarded. This does not count as a failed attempt. The tasks may be placed at the same ' +
+    "sites; to avoid that, use 'gridnode move'.",
+  [['gridnode requeue 3f2a[7]', 'restart one task']],
 )
 
 export const signal: Command = {
   usage: ['[options] NAME JOB...'],
   about:
-    'Sends a signal to every process of the running tasks, each process once at most; the name ' +
-    'is with or without SIG. If a site fails just then, you are told that nobody knows whether ' +
-    'the signal arrived.',
+    'Sends a signal to every process of the running tasks, at most once per process. The SIG ' +
+    'prefix is optional. If a site fails during delivery, the outcome is reported as unknown.',
   options: { ...filterOptions, ...verbOptions },
   examples: [
-    ['gridnode signal USR1 3f2a', 'to every running task'],
-    ['gridnode signal TERM 3f2a[7]', 'to one'],
+    ['gridnode signal USR1 3f2a', 'signal all running tasks'],
+    ['gridnode signal TERM 3f2a[7]', 'signal one task'],
   ],
   notes: jobNotes,
   run(context) {
@@ -77,27 +80,28 @@ export const signal: Command = {
 }
 
 function signalNamed(name: string): NonNullable<JobRequest['signal']> {
-  const wanted = name.toUpperCase().replace(/^SIG/, '')
-  const found = signalNames.find((one) => one === wanted)
+  const requested = name.toUpperCase().replace(/^SIG/, '')
+  const found = signalNames.find((one) => one === requested)
   if (found !== undefined) return found
-  const near = nearest(wanted, signalNames)
+  const near = nearest(requested, signalNames)
   const hint = near === undefined ? signalNames.join(', ') : `did you mean ${near}?`
-  throw usageFailure(`expected the name of a signal before the jobs, got '${name}'; ${hint}`)
+  throw usageFailure(`expected a signal name before the jobs, got '${name}'; ${hint}`)
 }
 
 export const move: Command = {
   usage: ['[options] JOB...'],
   about:
-    'Takes tasks away from where they are and places them at other sites: at those of --to, or ' +
-    'anywhere else. What ran is charged. The rest of the job goes there, too, from then on.',
+    'Removes tasks from their current sites and places them at the sites given by --to, or at ' +
+    'any other site. The time already used is charged. The new site selection also applies to ' +
+    'the rest of the job.',
   options: {
-    to: { kind: 'list', value: 'SITE', help: 'only these sites from now on (more than once)' },
+    to: { kind: 'list', value: 'SITE', help: 'restrict the job to this site (repeatable)' },
     ...filterOptions,
     ...verbOptions,
   },
   examples: [
-    ['gridnode move 3f2a', 'away from where it is'],
-    ['gridnode move 3f2a[7] --to b.example', 'one task to a site'],
+    ['gridnode move 3f2a', 'move a job to any other site'],
+    ['gridnode move 3f2a[7] --to b.example', 'move one task to a specific site'],
   ],
   notes: jobNotes,
   run(context) {
@@ -107,7 +111,7 @@ export const move: Command = {
       .map((word) => {
         const site = parseSiteName(word)
         if (site) return site
-        throw usageFailure(`--to: expected the name of a site, got '${word}'`)
+        throw usageFailure(`--to: expected a site name, got '${word}'`)
       })
     return runVerb(context, 'move', context.args.words, { sites })
   },

@@ -1,5 +1,5 @@
-// `gridnode invite` and `gridnode join`: how a further site becomes a member of the federation. A
-// member makes a token, and the new site uses it.
+// `gridnode invite` and `gridnode join`: add a site to the federation. A member creates a token,
+// and the new site redeems it.
 
 import type { InviteResponse } from '../../node/http/api/site.ts'
 import { formatDuration, parseDurationSeconds } from '../../protocol/base/units.ts'
@@ -11,41 +11,44 @@ import { instant, jsonText, plural } from '../base/output.ts'
 export const invite: Command = {
   usage: ['[options]'],
   about:
-    'Makes a token that admits one site, once. Send it on a way that others cannot read; the ' +
-    "site uses it with 'gridnode join'. The token is printed alone on stdout.",
+    'Creates a single-use token that admits one site to the federation. Send it over a secure ' +
+    "channel; the new site passes it to 'gridnode join'. Only the token is printed to standard " +
+    'output.',
   options: {
     valid: {
       kind: 'value',
       value: 'TIME',
       shownAs: 'expires-in',
-      help: 'lifetime of the token: 1m to 90d (default 1d)',
+      help: 'lifetime of the token: 1m to 90d (default: 1d)',
     },
   },
   examples: [
-    ['gridnode invite', 'a token for one day'],
-    ['gridnode invite --valid 1h > token', 'into a file'],
+    ['gridnode invite', 'create a token that is valid for one day'],
+    ['gridnode invite --expires-in 1h > token', 'write a one-hour token to a file'],
   ],
   run: runInvite,
 }
 
 async function runInvite(context: Context): Promise<number> {
   const { args, terminal, json } = context
-  if (args.words.length > 0) throw usageFailure(`expected no words, got ${args.words.join(' ')}`)
+  if (args.words.length > 0) throw usageFailure(`unexpected argument '${args.words.join(' ')}'`)
   const text = args.value('valid') ?? '1d'
   const validSeconds = parseDurationSeconds(text)
   if (validSeconds === undefined || validSeconds < 60 || validSeconds > 90 * 86_400) {
-    throw usageFailure(`--valid: expected a time from 1m to 90d such as 2d, got '${text}'`)
+    throw usageFailure(
+      `--expires-in: expected a duration from 1m to 90d, such as 2d, got '${text}'`,
+    )
   }
   const body = { valid_seconds: validSeconds }
-  const answer = await context.client().post<InviteResponse>('/v1/invites', body)
+  const response = await context.client().post<InviteResponse>('/v1/invites', body)
   if (json) {
-    await terminal.out.write(jsonText(answer))
+    await terminal.out.write(jsonText(response))
     return exitCodes.done
   }
-  await terminal.out.write(`${answer.token}\n`)
+  await terminal.out.write(`${response.token}\n`)
   await terminal.err.write(
-    `valid for ${formatDuration(validSeconds)}, until ${instant(answer.expiresEpochMs)}; ` +
-      'good for one site. There: gridnode join TOKEN\n',
+    `valid for one site for ${formatDuration(validSeconds)}, until ` +
+      `${instant(response.expiresEpochMs)}. On the new site, run: gridnode join TOKEN\n`,
   )
   return exitCodes.done
 }
@@ -53,33 +56,33 @@ async function runInvite(context: Context): Promise<number> {
 export const join: Command = {
   usage: ['[options] TOKEN', '[options] -'],
   about:
-    "Joins the federation of a token that a member made with 'gridnode invite'. That member's " +
-    'node must be running, this one not yet. What it answers is checked from the first statement ' +
-    "of the federation on. '-' reads the token from stdin, where other users of the machine " +
-    'cannot see it.',
+    "Joins a federation with a token that a member created with 'gridnode invite'. The " +
+    "member's daemon must be running, and the local daemon must not be. The member's response " +
+    "is verified, starting from the federation's first statement. '-' reads the token from " +
+    'standard input, which hides it from other users of the machine.',
   options: {},
   examples: [
-    ['gridnode join - < token', 'the token is in a file'],
-    ['gridnode join --dir /srv/grid gridnode-join-v1.AbC...', 'the token as a word'],
+    ['gridnode join - < token', 'read the token from a file'],
+    ['gridnode join --dir /srv/grid gridnode-join-v1.AbC...', 'pass the token as an argument'],
   ],
   run: runJoin,
 }
 
 async function runJoin(context: Context): Promise<number> {
   const { args, directory, json, terminal } = context
-  const [word, ...more] = args.words
-  if (word === undefined || more.length > 0) {
-    throw usageFailure("expected one token; a member makes it with 'gridnode invite'")
+  const [tokenArg, ...more] = args.words
+  if (tokenArg === undefined || more.length > 0) {
+    throw usageFailure("expected one token; a member creates it with 'gridnode invite'")
   }
-  const token = word === '-' ? readToken() : word
+  const token = tokenArg === '-' ? readToken() : tokenArg
   const enroll = await import('../../node/site/enroll.ts')
-  let told = false
+  let isReported = false
   const joined = await enroll.join({
     directory,
     token,
     onBusy(why) {
-      if (!told) void terminal.err.write(`${why}; waiting for it\n`)
-      told = true
+      if (!isReported) void terminal.err.write(`${why}; waiting\n`)
+      isReported = true
     },
   })
   await terminal.out.write(
@@ -98,7 +101,7 @@ function readToken(): string {
   const read = readAtMost(0, tokenBytesMax)
   if ('bytes' in read) return read.bytes.toString()
   throw usageFailure(
-    `the standard input has ${read.tooLarge} and is not a token; ` +
-      "a member creates one with 'gridnode invite'",
+    `standard input is too large for a token (${read.tooLarge}); a member creates a token with ` +
+      "'gridnode invite'",
   )
 }

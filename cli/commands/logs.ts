@@ -1,4 +1,4 @@
-// `gridnode logs` and `gridnode peek`: the output and the files of tasks while they write them.
+// `gridnode logs` and `gridnode peek`: show the output and files of tasks, including running ones.
 
 import type { JobDetail } from '../../node/http/api/jobs.ts'
 import { fromBase64 } from '../../protocol/base/crypto.ts'
@@ -17,38 +17,37 @@ type Stream = LogWanted['stream']
 export const logs: Command = {
   usage: ['[options] JOB'],
   about:
-    'Prints the output of a job, byte for byte. On a terminal it prints standard output and then ' +
-    'standard error; into a pipe or a file, and with --json, only standard output. Of an array, ' +
-    'name the task; without --task the tasks that have started are printed one after the other, ' +
-    'each with a heading.',
+    'Prints the output of a job unmodified. On a terminal, it prints standard output followed ' +
+    'by standard error. In a pipe or file, or with --json, it prints only standard output. For ' +
+    'an array without --task, it prints each started task in turn, under a heading.',
   options: {
-    task: { kind: 'value', short: 't', value: 'N', help: 'this task of an array' },
-    stream: { kind: 'value', short: 's', value: 'NAME', help: 'only stdout or only stderr' },
-    follow: { kind: 'flag', short: 'f', help: 'go on until the task has ended' },
+    task: { kind: 'value', short: 't', value: 'N', help: 'index of the array task' },
+    stream: { kind: 'value', short: 's', value: 'NAME', help: 'stream to print: stdout or stderr' },
+    follow: { kind: 'flag', short: 'f', help: 'print new output until the task finishes' },
   },
   examples: [
-    ['gridnode logs 3f2a --follow', 'watch it'],
-    ['gridnode logs 3f2a --task 7 --stream stderr', 'why task 7 failed'],
+    ['gridnode logs 3f2a --follow', 'follow the output of a job'],
+    ['gridnode logs 3f2a --task 7 --stream stderr', 'print the standard error of task 7'],
   ],
-  notes: 'With --json each piece is one line: {"task":7,"stream":"stdout","text":"..."}.',
+  notes: 'With --json, each chunk is one line: {"task":7,"stream":"stdout","text":"..."}.',
   run: runLogs,
 }
 
 async function runLogs(context: Context): Promise<number> {
   const { args, terminal } = context
-  const [word, ...more] = args.words
+  const [jobArg, ...more] = args.words
   if (more.length > 0) throw usageFailure(`expected one job, got ${args.words.length}`)
   const named = args.value('stream')
   if (named !== undefined && named !== 'stdout' && named !== 'stderr') {
     throw usageFailure(`--stream: expected stdout or stderr, got '${named}'`)
   }
   const stream = named ?? (terminal.out.tty && !context.json ? 'both' : 'stdout')
-  const task = args.value('task') ?? jobName(word).tasks
+  const task = args.value('task') ?? jobName(jobArg).tasks
   if (task !== undefined && !/^[0-9]{1,9}$/.test(task)) {
-    throw usageFailure(`--task: expected a task's number, got '${task}'`)
+    throw usageFailure(`--task: expected a task index, got '${task}'`)
   }
   const follow = args.flag('follow')
-  const home = await homeOf(context, word)
+  const home = await homeOf(context, jobArg)
   if (task !== undefined) return oneTask(context, home, { task: Number(task), stream, follow })
   const { detail } = home
   const tasks = (await taskRowsOf(home, detail)).map((row) => row.task)
@@ -58,7 +57,8 @@ async function runLogs(context: Context): Promise<number> {
   }
   if (follow) {
     throw usageFailure(
-      `job ${detail.job} has ${plural(detail.tasks.total, 'task')}; say which to follow: --task N`,
+      `job ${detail.job} has ${plural(detail.tasks.total, 'task')}; select the one to follow ` +
+        'with --task N',
     )
   }
   if (tasks.length === 0) throw notStarted(detail)
@@ -78,7 +78,7 @@ function notStarted(detail: JobDetail): Error {
 async function oneTask(
   context: Context,
   job: JobReader,
-  { stream, ...wanted }: Omit<LogWanted, 'stream'> & { readonly stream: Stream | 'both' },
+  { stream, ...request }: Omit<LogWanted, 'stream'> & { readonly stream: Stream | 'both' },
 ): Promise<number> {
   const stop = new AbortController()
   let isInterrupted = false
@@ -86,16 +86,16 @@ async function oneTask(
     isInterrupted = true
     stop.abort(new Error('interrupted'))
   })
-  const read = (one: Stream) => job.log({ ...wanted, stream: one }, stop.signal)
+  const read = (one: Stream) => job.log({ ...request, stream: one }, stop.signal)
   try {
-    if (stream === 'both') await printBoth(context, read, wanted.follow)
-    else await printStream(context, read(stream), { task: wanted.task, stream })
+    if (stream === 'both') await printBoth(context, read, request.follow)
+    else await printStream(context, read(stream), { task: request.task, stream })
     return exitCodes.done
   } catch (error) {
     if (isInterrupted) return exitCodes.interrupted
     throw error
   } finally {
-    // If one of two streams fails, the other must not keep the command alive.
+    // If one of the two streams fails, the other must not keep the process alive.
     stop.abort()
     undo()
   }
@@ -103,18 +103,18 @@ async function oneTask(
 
 async function printStream(
   { terminal, json }: Context,
-  pieces: AsyncIterable<Uint8Array>,
+  chunks: AsyncIterable<Uint8Array>,
   { task, stream }: Pick<LogWanted, 'task' | 'stream'>,
 ): Promise<void> {
-  // Text may be cut within a character. The decoder keeps the first part until the rest comes.
+  // A chunk may end within a multibyte character, which the decoder buffers until the rest arrives.
   const decoder = new TextDecoder()
   const writeText = async (text: string): Promise<void> => {
     if (text === '') return
     await terminal.out.write(`${JSON.stringify({ task, stream, text })}\n`)
   }
-  for await (const piece of pieces) {
-    if (json) await writeText(decoder.decode(piece, { stream: true }))
-    else await terminal.out.write(piece)
+  for await (const chunk of chunks) {
+    if (json) await writeText(decoder.decode(chunk, { stream: true }))
+    else await terminal.out.write(chunk)
   }
   if (json) await writeText(decoder.decode())
 }
@@ -122,20 +122,20 @@ async function printStream(
 export const peek: Command = {
   usage: ['[options] JOB [PATH]'],
   about:
-    'Looks into the directory of a task that runs: lists it, or a directory in it, or prints a ' +
-    'file as far as it is written. Links are not followed.',
+    'Lists the working directory of a running task or one of its subdirectories, or prints the ' +
+    'current contents of a file. Symbolic links are not followed.',
   options: {
-    task: { kind: 'value', short: 't', value: 'N', help: 'this task of an array' },
-    follow: { kind: 'flag', short: 'f', help: 'go on printing until the task has ended' },
+    task: { kind: 'value', short: 't', value: 'N', help: 'index of the array task' },
+    follow: { kind: 'flag', short: 'f', help: 'print new data until the task finishes' },
   },
   examples: [
-    ['gridnode peek 3f2a', 'what is there'],
-    ['gridnode peek 3f2a result/part-1.csv >part-1.csv', 'bring one file'],
+    ['gridnode peek 3f2a', "list the task's working directory"],
+    ['gridnode peek 3f2a result/part-1.csv >part-1.csv', 'download one file'],
   ],
   run: runPeek,
 }
 
-type Seen =
+type PeekResponse =
   | { readonly kind: 'file'; readonly bytes: string; readonly size: number }
   | { readonly kind: 'directory'; readonly entries: string }
 
@@ -150,55 +150,59 @@ const followMs = 500
 
 async function runPeek(context: Context): Promise<number> {
   const { args, terminal, json } = context
-  const [word, path = '', ...more] = args.words
+  const [jobArg, path = '', ...more] = args.words
   if (more.length > 0) {
-    throw usageFailure(`expected a job and a path, got ${args.words.length} words`)
+    throw usageFailure(`expected a job and a path, got ${args.words.length} arguments`)
   }
-  const home = await homeOf(context, word)
+  const home = await homeOf(context, jobArg)
   const task = taskMeant(home, args.value('task'))
   const clean = path.replace(/^\.?\/+/, '').replace(/\/+$/, '')
-  const seen = await look(context, home, { task, path: clean, offset: 0 })
-  if (seen.kind === 'directory') {
-    const entries = JSON.parse(seen.entries) as Entry[]
+  const response = await requestPeek(context, home, { task, path: clean, offset: 0 })
+  if (response.kind === 'directory') {
+    const entries = JSON.parse(response.entries) as Entry[]
     await terminal.out.write(json ? jsonText(entries) : listText(context, entries))
     return exitCodes.done
   }
-  return printFile(context, home, { task, path: clean, first: seen })
+  return printFile(context, home, { task, path: clean, first: response })
 }
 
-function look(
+function requestPeek(
   context: Context,
   home: JobHome,
   args: { readonly task: number; readonly path: string; readonly offset: number },
-): Promise<Seen> {
-  return askTask<Seen>(context, home, { verb: 'peek', args })
+): Promise<PeekResponse> {
+  return askTask<PeekResponse>(context, home, { verb: 'peek', args })
 }
 
 async function printFile(
   context: Context,
   home: JobHome,
-  { task, path, first }: { task: number; path: string; first: Extract<Seen, { kind: 'file' }> },
+  {
+    task,
+    path,
+    first,
+  }: { task: number; path: string; first: Extract<PeekResponse, { kind: 'file' }> },
 ): Promise<number> {
   const { args, terminal } = context
-  let seen: Seen = first
+  let response: PeekResponse = first
   for (let offset = 0; ;) {
-    if (seen.kind !== 'file') throw failure('conflict', `${path} is a directory now`)
-    const bytes = fromBase64(seen.bytes) ?? new Uint8Array()
+    if (response.kind !== 'file') throw failure('conflict', `${path} is now a directory`)
+    const bytes = fromBase64(response.bytes) ?? new Uint8Array()
     offset += bytes.length
     if (bytes.length > 0) await terminal.out.write(bytes)
-    const isAll = bytes.length === 0 || offset >= seen.size
+    const isAll = bytes.length === 0 || offset >= response.size
     if (isAll && !args.flag('follow')) return exitCodes.done
     if (isAll) {
       await terminal.sleep(followMs)
       const { state } = await home.status()
       if (!['active', 'waiting', 'auctioning'].includes(state)) return exitCodes.done
     }
-    seen = await look(context, home, { task, path, offset })
+    response = await requestPeek(context, home, { task, path, offset })
   }
 }
 
 function listText({ terminal, style }: Context, entries: readonly Entry[]): string {
-  if (entries.length === 0) return 'nothing is there yet\n'
+  if (entries.length === 0) return 'the directory is empty\n'
   const now = terminal.nowEpochMs()
   return table(
     [{ title: 'SIZE', align: 'right' }, { title: 'CHANGED' }, { title: 'NAME' }],

@@ -1,4 +1,4 @@
-// `gridnode reload`, `backup`, `drain` and `undrain`: maintenance of a site while it runs.
+// `gridnode reload`, `backup`, `drain` and `undrain`: maintenance commands for a running site.
 
 import { resolve } from 'node:path'
 import type { BackupResponse, ReloadResponse } from '../../node/http/api/site.ts'
@@ -9,31 +9,31 @@ import { jsonText, plural } from '../base/output.ts'
 export const reload: Command = {
   usage: ['[options]'],
   about:
-    'Has the running node read gridnode.toml again. A config with a fault changes nothing. ' +
-    'Prices, the market, credit, attributes, accounts, queues and ' +
-    'draining count at once; for the rest ' +
-    'the keys are named, and count from the next start on.',
+    'Makes the running daemon reload gridnode.toml. An invalid configuration is rejected and ' +
+    'changes nothing. Changes to prices, the market, credit, attributes, accounts, queues and ' +
+    'draining take effect immediately. Other changed keys are listed and take effect after a ' +
+    'restart.',
   options: {},
-  examples: [['gridnode reload', 'after an edit of the config']],
+  examples: [['gridnode reload', 'apply changes to the configuration']],
   run: runReload,
 }
 
 async function runReload(context: Context): Promise<number> {
   const { args, terminal, json } = context
-  if (args.words.length > 0) throw usageFailure(`expected no words, got ${args.words.join(' ')}`)
-  const answer = await context.client().post<ReloadResponse>('/v1/reload', {})
-  const { live, restart, programs = [] } = answer
+  if (args.words.length > 0) throw usageFailure(`unexpected argument '${args.words.join(' ')}'`)
+  const response = await context.client().post<ReloadResponse>('/v1/reload', {})
+  const { live, restart, programs = [] } = response
   if (json) {
     await terminal.out.write(jsonText({ live, restart, programs }))
     return exitCodes.done
   }
-  if (live.length > 0) await terminal.out.write(`counts now: ${live.join(', ')}\n`)
+  if (live.length > 0) await terminal.out.write(`applied: ${live.join(', ')}\n`)
   if (restart.length > 0) {
-    await terminal.out.write(`counts when the node is started again: ${restart.join(', ')}\n`)
+    await terminal.out.write(`requires a restart of the daemon: ${restart.join(', ')}\n`)
   }
-  if (programs.length > 0) await terminal.out.write(`started anew: ${programs.join(', ')}\n`)
+  if (programs.length > 0) await terminal.out.write(`restarted: ${programs.join(', ')}\n`)
   if (live.length + restart.length + programs.length === 0) {
-    await terminal.out.write('nothing has changed\n')
+    await terminal.out.write('no changes\n')
   }
   return exitCodes.done
 }
@@ -41,14 +41,15 @@ async function runReload(context: Context): Promise<number> {
 export const backup: Command = {
   usage: ['[options] DIR'],
   about:
-    'Copies the site into DIR, a new directory, while it runs: its database as it is at one ' +
-    'moment, its config and its keys. The root key is left out and has its own safe place; so ' +
-    'are inputs and results of jobs.',
+    'Backs up a running site to DIR, which must be a new directory. The backup contains a ' +
+    'consistent snapshot of the database, the configuration and the keys. It does not contain ' +
+    'job inputs and results, or the root key, which must be stored separately.',
   options: {},
-  examples: [['gridnode backup /backup/$(date +%F)', 'each night, by cron']],
+  examples: [['gridnode backup /backup/$(date +%F)', 'create a nightly backup from cron']],
   notes:
-    "The daemon writes the backup, and only its account can read it. 'gridnode restore' " +
-    'restores it. A plain copy does not start, because the site has signed more since.',
+    "The daemon writes the backup, and only its account can read it. Restore it with 'gridnode " +
+    "restore'. A plain copy does not start, because the site has signed further statements " +
+    'since the backup.',
   run: runBackup,
 }
 
@@ -56,14 +57,14 @@ async function runBackup(context: Context): Promise<number> {
   const { args, terminal, json } = context
   const [named, ...more] = args.words
   if (named === undefined || more.length > 0) throw usageFailure('expected one new directory')
-  const answer = await context
+  const response = await context
     .client()
     .post<BackupResponse>('/v1/backup', { directory: resolve(terminal.cwd, named) })
   await terminal.out.write(
     json
-      ? jsonText(answer)
-      : `${plural(answer.records, 'record')} copied to ${answer.directory}\n` +
-          'not in it: keys/root.key, inputs and results of jobs\n',
+      ? jsonText(response)
+      : `${plural(response.records, 'record')} copied to ${response.directory}\nnot included: ` +
+          'keys/root.key, job inputs and results\n',
   )
   return exitCodes.done
 }
@@ -71,30 +72,30 @@ async function runBackup(context: Context): Promise<number> {
 export const drain: Command = {
   usage: ['[options]'],
   about:
-    'Takes the site out of work, before a maintenance: it bids for nothing and takes no further ' +
-    'tasks, also of its own users; what is here goes on to its end. It stays so over restarts, ' +
-    "until 'gridnode undrain'.",
+    'Drains the site, for example before maintenance. The site stops bidding and accepts no ' +
+    'new tasks, including those of local users. Tasks that it has already accepted run to ' +
+    "completion. The site remains drained across restarts, until 'gridnode undrain'.",
   options: {
-    reason: { kind: 'value', value: 'TEXT', help: 'why, for other operators of the site' },
+    reason: { kind: 'value', value: 'TEXT', help: 'reason shown to other operators of the site' },
   },
-  examples: [['gridnode drain --reason "new disks on Monday"', 'take no new work']],
+  examples: [['gridnode drain --reason "new disks on Monday"', 'stop accepting new tasks']],
   run: (context) => setDrained(context, 1),
 }
 
 export const undrain: Command = {
   usage: ['[options]'],
-  about: 'Takes the site back into work.',
+  about: 'Returns a drained site to service.',
   options: {},
-  examples: [['gridnode undrain', 'bid again']],
+  examples: [['gridnode undrain', 'resume bidding and accepting tasks']],
   run: (context) => setDrained(context, 0),
 }
 
-async function setDrained(context: Context, wanted: 0 | 1): Promise<number> {
+async function setDrained(context: Context, drained: 0 | 1): Promise<number> {
   const { args, terminal, json } = context
-  if (args.words.length > 0) throw usageFailure(`expected no words, got ${args.words.join(' ')}`)
-  const reason = wanted === 1 ? (args.value('reason') ?? '') : ''
-  const body = { drain: wanted, reason }
-  const answer = await context.client().post<{ readonly detail: string }>('/v1/drain', body)
-  await terminal.out.write(json ? jsonText(answer) : `${answer.detail}\n`)
+  if (args.words.length > 0) throw usageFailure(`unexpected argument '${args.words.join(' ')}'`)
+  const reason = drained === 1 ? (args.value('reason') ?? '') : ''
+  const body = { drain: drained, reason }
+  const response = await context.client().post<{ readonly detail: string }>('/v1/drain', body)
+  await terminal.out.write(json ? jsonText(response) : `${response.detail}\n`)
   return exitCodes.done
 }

@@ -1,4 +1,5 @@
-// `gridnode offers`: lists what the sites of the federation have, as this node knows it.
+// `gridnode offers`: lists the capacity and prices of each site, according to the offers that the
+// daemon has received.
 
 import type { OfferRow } from '../../node/http/api/jobs.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
@@ -11,20 +12,29 @@ import { clockText, credits, jsonText, printable, table } from '../base/output.t
 export const offers: Command = {
   usage: ['[options] [SITE...]'],
   about:
-    'What each site has, has free and charges, by its newest signed offer: CORE-HOUR is its ' +
-    'posted price, ASKS what it asks of this site now. With SITE: all of that, with the ' +
-    'attributes that expressions can ask for. * marks this site. Under FREE ' +
-    'stands down, frozen (proven to have lied) or drained for a site that takes nothing now, ' +
-    'and from 18:00 for one that has guests from then on.',
+    'Lists the total capacity, free capacity and prices of each site, according to its latest ' +
+    'signed offer. CORE-HOUR is the posted price, and NOW is the price that currently ' +
+    'applies to this site. With SITE, it shows the full offer, including the attributes ' +
+    'available to expressions. * marks the local site. If a site does not currently accept ' +
+    'tasks, FREE shows down, frozen (proven misbehavior), drained, or the time from which it ' +
+    "accepts guest jobs, such as 'from 18:00'.",
   options: {
-    where: { kind: 'value', short: 'w', value: 'EXPR', help: 'only sites for which EXPR is true' },
-    attributes: { kind: 'flag', help: 'list the names that expressions may use' },
+    where: {
+      kind: 'value',
+      short: 'w',
+      value: 'EXPR',
+      help: 'show only sites for which EXPR is true',
+    },
+    attributes: { kind: 'flag', help: 'list the attributes available to expressions' },
   },
   examples: [
-    ['gridnode offers', 'all sites'],
-    ["gridnode offers --where 'cores_free >= 8 && speed_permille > 1000'", 'who could start now'],
-    ['gridnode offers --where \'"gcc" in software\'', 'who has gcc'],
-    ['gridnode offers site-b.example', 'one site in full'],
+    ['gridnode offers', 'list all sites'],
+    [
+      "gridnode offers --where 'cores_free >= 8 && speed_permille > 1000'",
+      'list the fast sites with at least 8 free cores',
+    ],
+    ['gridnode offers --where \'"gcc" in software\'', 'list the sites that provide gcc'],
+    ['gridnode offers site-b.example', 'show the full offer of one site'],
   ],
   run: runOffers,
 }
@@ -35,7 +45,8 @@ async function runOffers(context: Context): Promise<number> {
   const where = args.value('where')
   if (where?.trim() === '') throw usageFailure('--where: the expression is empty')
   if (where !== undefined) {
-    // A longer expression would exceed the limit of request headers before the daemon checks it.
+    // A longer expression would exceed the request header limit before the daemon could validate
+    // it.
     const { requirementBytesMax } = await import('../../protocol/rules/jobs/requirements.ts')
     if (Buffer.byteLength(where) > requirementBytesMax) {
       throw usageFailure(`--where: expected at most ${requirementBytesMax} bytes`)
@@ -46,7 +57,7 @@ async function runOffers(context: Context): Promise<number> {
   const unknown = args.words.find((word) => !all.some((row) => row.site === word))
   if (unknown !== undefined) {
     const known = all.map((row) => row.site).join(', ') || 'none'
-    throw failure('not_found', `no offer of '${unknown}' is known; known are: ${known}`)
+    throw failure('not_found', `no offer from '${unknown}'; sites with offers: ${known}`)
   }
   if (json) await terminal.out.write(jsonText(rows))
   else if (args.words.length > 0) {
@@ -59,8 +70,8 @@ function offersText(context: Context, rows: readonly OfferRow[], where?: string)
   const { style, terminal } = context
   if (rows.length === 0) {
     return where === undefined
-      ? "no offers are known yet. 'gridnode peers' shows who is connected.\n"
-      : 'no offer meets the expression.\n'
+      ? "no offers received yet. Run 'gridnode peers' to see which sites are connected.\n"
+      : 'no offer matches the expression.\n'
   }
   const marked = rows.toSorted(
     (a, b) => Number(b.own) - Number(a.own) || compareBytes(a.site, b.site),
@@ -78,9 +89,9 @@ function offersText(context: Context, rows: readonly OfferRow[], where?: string)
         { title: 'WAITING', align: 'right' },
         { title: 'SPEED', align: 'right' },
         { title: 'CORE-HOUR', align: 'right' },
-        { title: 'ASKS', align: 'right' },
-        { title: 'LONGEST', align: 'right' },
-        { title: 'BY', shrinkTo: 5 },
+        { title: 'NOW', align: 'right' },
+        { title: 'MAXTIME', align: 'right' },
+        { title: 'TYPE', shrinkTo: 5 },
       ],
       marked.map((row) => [
         `${row.site}${row.own ? '*' : ''}`,
@@ -99,7 +110,7 @@ function offersText(context: Context, rows: readonly OfferRow[], where?: string)
   )
 }
 
-/** Why a site gets no work. The offer of a drained site has tasks of 0 cores. */
+/** Returns the reason why a site receives no work. A drained site offers 0 cores per task. */
 function stateText(
   { own, frozen, up, guestsFromEpochMs: from, coresPerTaskMax }: OfferRow,
   nowEpochMs: number,
@@ -110,14 +121,14 @@ function stateText(
   return coresPerTaskMax === 0 ? 'drained' : undefined
 }
 
-/** A loaded site asks more than its posted price. Then both are shown. */
-function askedPrice({ factorPermille }: OfferRow, posted: string): string {
+/** Formats the current price, followed by the posted price if the load factor changes it. */
+function currentPrice({ factorPermille }: OfferRow, posted: string): string {
   if (factorPermille === 1_000 || posted === '0') return credits(posted)
-  const asked = String((BigInt(posted) * BigInt(factorPermille)) / 1_000n)
-  return `${credits(asked)} (posted ${credits(posted)})`
+  const current = String((BigInt(posted) * BigInt(factorPermille)) / 1_000n)
+  return `${credits(current)} (posted ${credits(posted)})`
 }
 
-/** `1.5x` the reference core. */
+/** Formats a speed relative to the reference core, such as `1.5x`. */
 function speedText(permille: number): string {
   const digits = String(permille % 1000)
     .padStart(3, '0')
@@ -128,39 +139,41 @@ function speedText(permille: number): string {
 function offerText(context: Context, row: OfferRow): string {
   const { style, terminal } = context
   const facts: (readonly [string, string])[] = [
-    ['cores', `${row.coresFree} free of ${row.coresTotal}, at most ${row.coresPerTaskMax} a task`],
+    [
+      'cores',
+      `${row.coresFree} free of ${row.coresTotal}, at most ${row.coresPerTaskMax} per task`,
+    ],
     [
       'memory',
-      `${mib(row.memoryMibFree)} free of ${mib(row.memoryMibTotal)}, ` +
-        `at most ${mib(row.memoryMibPerTaskMax)} a task`,
+      `${mib(row.memoryMibFree)} free of ${mib(row.memoryMibTotal)}, at most ` +
+        `${mib(row.memoryMibPerTaskMax)} per task`,
     ],
     ...gpuFacts(row),
-    ['tasks', `${row.tasksRunning} running, ${row.tasksQueued} waiting`],
+    ['tasks', `${row.tasksRunning} running, ${row.tasksQueued} pending`],
     ['walltime', `at most ${formatDuration(row.walltimeSecondsMax)}`],
     ...(row.resultsMibMax === undefined
       ? []
-      : [['results', `at most ${mib(row.resultsMibMax)} a task`] as const]),
+      : [['results', `at most ${mib(row.resultsMibMax)} per task`] as const]),
     ...(row.largest ?? []).map(
       ({ cores, memoryMib, walltimeSeconds }) =>
         [
-          'together',
+          'max task',
           `${cores} cores, ${mib(memoryMib)}, ${formatDuration(walltimeSeconds)}`,
         ] as const,
     ),
     ['speed', `${speedText(row.speedPermille)} the reference core`],
     [
       'prices',
-      `${askedPrice(row, row.rateTask)} cr a task, ` +
-        `${askedPrice(row, row.rateCoreHour)} cr a core-hour, ` +
-        `${askedPrice(row, row.rateGibHour)} cr a GiB-hour` +
-        `${(row.prices?.length ?? 0) > 1 ? `; all: gridnode prices ${row.site}` : ''}`,
+      `${currentPrice(row, row.rateTask)} cr per task, ${currentPrice(row, row.rateCoreHour)} cr ` +
+        `per core-hour, ${currentPrice(row, row.rateGibHour)} cr per ` +
+        `GiB-hour${(row.prices?.length ?? 0) > 1 ? `; full list: gridnode prices ${row.site}` : ''}`,
     ],
     ['scheduler', row.scheduler],
-    ['offer', `number ${row.sequence}, ends in ${formatDuration(row.expiresInSeconds)}`],
+    ['offer', `number ${row.sequence}, expires in ${formatDuration(row.expiresInSeconds)}`],
     ...Object.entries(row.attributes).map(([name, value]) => [name, String(value)] as const),
   ]
   for (const reason of row.reasons ?? []) facts.push(['note', reason])
-  if (row.frozen) facts.push(['evidence', 'there is proof that it lied; it is not asked'])
+  if (row.frozen) facts.push(['evidence', 'proven misbehavior; excluded from auctions'])
   const width = Math.max(...facts.map(([name]) => name.length))
   const state = stateText(row, terminal.nowEpochMs())
   const where = `${row.own ? ' (this site)' : ''}${state === undefined ? '' : ` (${state})`}`

@@ -1,4 +1,4 @@
-// `gridnode open`: logs a browser in to the web console of the site.
+// `gridnode open`: logs a browser in to the site's web console.
 
 import { mkdtempSync, rmSync } from 'node:fs'
 import { hostname, tmpdir } from 'node:os'
@@ -20,36 +20,45 @@ import { freshNonce, openUser } from '../base/user-key.ts'
 export const open: Command = {
   usage: ['[options] [PAGE]'],
   about:
-    'Opens the web console of the site: your jobs, why they wait, what they write, their results, ' +
-    'and what the sites have. It prints a link that logs one browser in, once and within 5 ' +
-    'minutes. On this machine the console can be reached until Ctrl-C, by your own account ' +
-    'alone. In a session of ssh it prints what to type at home instead.',
+    "Opens the site's web console, which shows your jobs with their wait reasons, output and " +
+    'results, and the capacity of each site. It prints a single-use login link that expires ' +
+    'after 5 minutes. On this machine, the console is served to your account only, until you ' +
+    'press Ctrl-C. In an SSH session, it prints the port forwarding command to run on your own ' +
+    'machine instead.',
   options: {
     admin: {
       kind: 'flag',
-      help: 'show the whole site: its health, and the jobs of all (needs admin.sock)',
+      help: 'log in as administrator: site health and all jobs (requires admin.sock)',
     },
     as: {
       kind: 'value',
       value: 'auditor',
-      help: 'let somebody else look at the books of the site, and at no jobs (needs admin.sock)',
+      help: 'create a link for an auditor: accounting data, but no jobs (requires admin.sock)',
     },
-    for: { kind: 'value', value: 'TIME', help: 'with --as: how long, such as 30d; default: 12h' },
+    for: {
+      kind: 'value',
+      value: 'TIME',
+      help: 'with --as: duration of access, such as 30d (default: 12h)',
+    },
     offline: {
       kind: 'flag',
-      help: 'only the page that checks exported ledgers, without a node',
+      help: 'serve only the page that verifies exported ledgers, without the daemon',
     },
   },
   examples: [
-    ['gridnode open', 'look at your jobs'],
-    ['gridnode open jobs/3db7', 'look at one of them'],
-    ['gridnode open --admin', 'is anything wrong here?'],
-    ['gridnode open --as auditor --for 30d', 'a link for an auditor'],
+    ['gridnode open', 'open the list of your jobs'],
+    ['gridnode open jobs/3db7', 'open one job'],
+    ['gridnode open --admin', "open the administrator's view"],
+    [
+      'gridnode open --as auditor --for 30d',
+      'create a link that gives an auditor access for 30 days',
+    ],
   ],
   notes:
-    'A browser stays logged in for 12 hours, or over https as long as console.stay of the ' +
-    "site says; an administrator for an hour without use. 'gridnode account' lists your " +
-    "browsers among your keys, and 'gridnode account keys remove' ends one.",
+    "A browser session lasts 12 hours or, over HTTPS, as long as the site's console.stay " +
+    "setting allows. An administrator session expires after one hour of inactivity. 'gridnode " +
+    "account' lists your browser sessions with your keys, and 'gridnode account keys remove' " +
+    'revokes one.',
   run: runOpen,
 }
 
@@ -62,50 +71,49 @@ async function runOpen(context: Context): Promise<number> {
   if (more.length > 0 || !/^[\w/.?=&-]{0,200}$/.test(page)) {
     throw usageFailure('expected at most one page, such as jobs/3db7')
   }
-  const chance = freshNonce()
-  const code = codeFrom(chance)
-  const { url, auditSeconds } = await logIn(context, code, auditFor(context))
+  const random = freshNonce()
+  const code = codeFrom(random)
+  const { url, auditSeconds } = await logIn(context, code, auditDuration(context))
   const hash = `#in=${code}${page === '' ? '' : `&to=${page}`}`
-  const say = (text: string): Promise<void> => terminal.out.write(text)
-  const whose =
+  const print = (text: string): Promise<void> => terminal.out.write(text)
+  const subject =
     auditSeconds === undefined
-      ? 'The link logs'
-      : `For an auditor, who may look for ${formatDuration(auditSeconds)}: the link logs`
+      ? 'The link'
+      : `Auditor access lasts ${formatDuration(auditSeconds)}. The link`
   const reach =
     auditSeconds === undefined || url !== ''
       ? ''
-      : 'Your own account alone reaches this address. For an auditor elsewhere a web server brings ' +
-        'the console\nto an address of its own, which the key url of [console] names: ' +
-        'docs/deploy/README.md.\n'
+      : 'Only your account can reach this address. For a remote auditor, publish the console\n' +
+        'through a web server and set url in [console]; see docs/deploy/README.md.\n'
   if (url !== '') {
-    await say(
+    await print(
       json
         ? jsonText({ link: url + hash })
-        : `${url}${hash}\n${whose} one browser in, once and within 5 minutes.\n`,
+        : `${url}${hash}\n${subject} can be used once and expires in 5 minutes.\n`,
     )
     return exitCodes.done
   }
   const socket = join(directory, 'console.sock')
   if (terminal.env['SSH_CONNECTION']) {
-    const port = portMin + (Number.parseInt(chance.slice(-6), 16) % (portMax - portMin))
+    const port = portMin + (Number.parseInt(random.slice(-6), 16) % (portMax - portMin))
     const forward = `ssh -N -L ${port}:${shellWord(socket)} ${userAtHost(terminal.env)}`
     const link = `http://127.0.0.1:${port}/${hash}`
-    await say(
+    await print(
       json
         ? jsonText({ forward, link })
-        : `on your own machine:  ${forward}\nthen open:            ${link}\n` +
-            `${whose} one browser in, once and within 5 minutes.\n${reach}`,
+        : `on your own machine:  ${forward}\nthen open:            ${link}\n${subject} can be ` +
+            `used once and expires in 5 minutes.\n${reach}`,
     )
     return exitCodes.done
   }
   const about =
-    `${whose} one browser in, once and within 5 minutes. Ctrl-C ends the console.\n` + reach
-  // An auditor has a browser of their own.
+    `${subject} can be used once and expires in 5 minutes. Press Ctrl-C to stop.\n` + reach
+  // An auditor opens the link in their own browser.
   await serveHere(context, socket, { hash, about, opens: auditSeconds === undefined })
   return exitCodes.done
 }
 
-/** Brings the socket to a port of this machine until Ctrl-C. */
+/** Forwards a loopback port to the socket until Ctrl-C. */
 async function serveHere(
   { terminal, json }: Context,
   socket: string,
@@ -123,41 +131,43 @@ async function serveHere(
   const undo = terminal.onStop(() => stopped.resolve())
   const bridge = await openBridge(socket)
   const link = `http://127.0.0.1:${bridge.port}/${hash}`
-  const tidy = opens ? openBrowser(terminal, link) : undefined
+  const cleanUp = opens ? openBrowser(terminal, link) : undefined
   try {
     await terminal.out.write(json ? `${JSON.stringify({ link })}\n` : `${link}\n${about}`)
     await stopped.promise
   } finally {
     undo()
-    tidy?.()
+    cleanUp?.()
     await bridge.close()
   }
 }
 
-/** The page that checks ledgers, from this copy of the program and without a node. */
+/** Serves the ledger verification page from this installation, without the daemon. */
 async function runOffline(context: Context): Promise<number> {
-  if (context.args.words.length > 0 || context.args.flag('admin') || auditFor(context)) {
-    throw usageFailure('expected --offline alone: the ledgers are given in the page')
+  if (context.args.words.length > 0 || context.args.flag('admin') || auditDuration(context)) {
+    throw usageFailure('--offline takes no other arguments; select the ledgers on the page')
   }
-  const folder = mkdtempSync(join(tmpdir(), 'gridnode-'))
+  const directory = mkdtempSync(join(tmpdir(), 'gridnode-'))
   const { openOffline } = await import('../../node/console/offline.ts')
-  const page = await openOffline(folder)
+  const page = await openOffline(directory)
   try {
-    const about = 'Drop exported ledgers in that page. Ctrl-C ends it.\n'
+    const about = 'Drop exported ledgers onto the page. Press Ctrl-C to stop.\n'
     await serveHere(context, page.socketPath, { hash: '', about, opens: true })
   } finally {
     await page.stop()
-    rmSync(folder, { recursive: true, force: true })
+    rmSync(directory, { recursive: true, force: true })
   }
   return exitCodes.done
 }
 
-/** For how long an auditor may look; undefined: the link is for the user. */
-function auditFor({ args }: Context): number | undefined {
+/**
+ * Returns the duration of an auditor's access in seconds, or undefined if the link is for the user.
+ */
+function auditDuration({ args }: Context): number | undefined {
   const [role, time] = [args.value('as'), args.value('for')]
   if (role === undefined && time === undefined) return undefined
   if (role !== 'auditor' || args.flag('admin')) {
-    throw usageFailure('expected --as auditor, with --for TIME if 12 hours are not enough')
+    throw usageFailure('expected --as auditor, optionally with --for TIME (default: 12h)')
   }
   const seconds = parseDurationSeconds(time ?? '12h')
   if (seconds !== undefined && seconds >= 60 && seconds <= auditSecondsMax) return seconds
@@ -189,7 +199,7 @@ async function logIn(
   )
 }
 
-/** 80 bits in 16 letters and digits that nobody mixes up. */
+/** Encodes 80 bits as 16 characters of an alphabet without ambiguous letters. */
 function codeFrom(hex: string): string {
   const alphabet = '0123456789ABCDEFGHJKMNPQRSTVWXYZ'
   let rest = BigInt(`0x${hex.slice(0, 20)}`)

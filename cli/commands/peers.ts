@@ -1,4 +1,4 @@
-// `gridnode peers`: lists the members of the federation, as this node sees them.
+// `gridnode peers`: lists the other members of the federation, as seen by the daemon.
 
 import type { PeerRow } from '../../node/http/api/jobs.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
@@ -12,16 +12,19 @@ import { paintState } from '../jobs/job-text.ts'
 export const peers: Command = {
   usage: ['[options]'],
   about:
-    'Lists the other sites of the federation: whether they are connected, and what each side ' +
-    'may owe the other. A positive balance is owed to this site. The version is - for a ' +
-    'site that is too old to send it, or was not connected since the daemon started.',
+    'Lists the other sites of the federation, with their connection state and the credit limit ' +
+    'in each direction. A positive balance is owed to this site. The version is shown as - if ' +
+    'the site is too old to report it or has not connected since the daemon started.',
   options: {
-    all: { kind: 'flag', help: 'also retired sites, and closed ones: away, without credit here' },
-    addresses: { kind: 'flag', short: 'a', help: 'their addresses and who admitted them, too' },
+    all: {
+      kind: 'flag',
+      help: 'include retired sites, and closed sites (down and without credit)',
+    },
+    addresses: { kind: 'flag', short: 'a', help: "also show each site's addresses and sponsor" },
   },
   examples: [
-    ['gridnode peers', 'who is there'],
-    ['gridnode peers --addresses', 'and where'],
+    ['gridnode peers', 'list the peers'],
+    ['gridnode peers --addresses', 'list the peers with their addresses'],
   ],
   run: runPeers,
 }
@@ -44,7 +47,7 @@ async function runPeers(context: Context): Promise<number> {
 function peersText(context: Context, rows: readonly PeerRow[], addresses: boolean): string {
   const { style, terminal } = context
   if (rows.length === 0) {
-    return "no other sites yet. 'gridnode invite' makes a token by which one joins.\n"
+    return "no other sites yet. Run 'gridnode invite' to create a token for a new site.\n"
   }
   let text = table(
     [
@@ -81,5 +84,5 @@ function peersText(context: Context, rows: readonly PeerRow[], addresses: boolea
 }
 
 function frozenText(site: string): string {
-  return `there is proof that it lied ('gridnode evidence ${site}'); it gets no new credit`
+  return `proven misbehavior ('gridnode evidence ${site}'); no new credit is granted`
 }

@@ -1,4 +1,4 @@
-// `gridnode prices`: the price list of this site, or of another one.
+// `gridnode prices`: shows the price list of the local site or another site.
 
 import type { PricesResponse } from '../../node/http/api/prices.ts'
 import { guestsText, timesText, timeText, whoseText } from '../../protocol/accounting/price-list.ts'
@@ -9,14 +9,14 @@ import { credits, jsonText, printable, table } from '../base/output.ts'
 export const prices: Command = {
   usage: ['[SITE]'],
   about:
-    'The price list of SITE, or of this site: what its jobs, or those of others, pay there and ' +
-    'when. The first row that matches a task counts, and UP TO says how much more it is when ' +
-    'the site is full. The hours are those of the site itself. A site with an older version ' +
-    'has one row, and - for what it does not say.',
+    'Shows the prices that SITE charges this site or, without SITE, the prices that this site ' +
+    'charges others. The first row that matches a task applies. UP TO is the price factor when ' +
+    'the site is full. Hours are in the local time of the site that charges. A site that runs ' +
+    'an older version has one row, with - for values that it does not report.',
   options: {},
   examples: [
-    ['gridnode prices', 'what others pay here'],
-    ['gridnode prices b.example', 'what a job of this site pays there'],
+    ['gridnode prices', 'show the prices that other sites pay here'],
+    ['gridnode prices b.example', 'show the prices that this site pays at b.example'],
   ],
   run: runPrices,
 }
@@ -25,13 +25,13 @@ async function runPrices(context: Context): Promise<number> {
   const { args, terminal, json } = context
   const [site, ...more] = args.words
   if (more.length > 0) throw usageFailure('expected: gridnode prices, or gridnode prices SITE')
-  const answer = await context.client().get<PricesResponse>('/v1/prices', { site })
-  await terminal.out.write(json ? jsonText(answer) : pricesText(context, answer))
+  const response = await context.client().get<PricesResponse>('/v1/prices', { site })
+  await terminal.out.write(json ? jsonText(response) : pricesText(context, response))
   return exitCodes.done
 }
 
-function pricesText({ terminal, style }: Context, answer: PricesResponse): string {
-  const { rows, offsetMinutes } = answer
+function pricesText({ terminal, style }: Context, response: PricesResponse): string {
+  const { rows, offsetMinutes } = response
   const isOlder = offsetMinutes === undefined
   const list = table(
     [
@@ -56,32 +56,34 @@ function pricesText({ terminal, style }: Context, answer: PricesResponse): strin
     ]),
     { width: terminal.out.columns(), style },
   )
-  const last = [rows.length > 1 ? 'the first row that matches counts' : '', guestsText(answer)]
+  const last = [rows.length > 1 ? 'the first matching row applies' : '', guestsText(response)]
     .filter((part) => part !== '')
     .join('; ')
-  const lines = [...(last === '' ? [] : [last]), ...(answer.reasons ?? []).map(printable)]
-  return `${headText(answer)}\n${list}${lines.map((line) => `${line}\n`).join('')}`
+  const lines = [...(last === '' ? [] : [last]), ...(response.reasons ?? []).map(printable)]
+  return `${headText(response)}\n${list}${lines.map((line) => `${line}\n`).join('')}`
 }
 
-/** `b.example, sat 14:05 there (+01:00): 6.00 cr a core-hour for this site now (…)` */
+/**
+ * Formats a heading such as `b.example, sat 14:05 local time (+01:00): 6.00 cr per core-hour …`.
+ */
 function headText({ site, own, epochMs, offsetMinutes, timeZone, now }: PricesResponse): string {
-  const there = own ? '' : ' there'
+  const there = own ? '' : ' local time'
   const zone = timeZone === undefined ? '' : `${printable(timeZone)}, `
   const when =
     offsetMinutes === undefined
       ? ''
       : `, ${timeText(epochMs, { offsetMinutes })}${there} (${zone}${offsetText(offsetMinutes)})`
-  const cause = now.factorByProgram ? 'set by its bidding program' : 'for its load'
+  const cause = now.factorByProgram ? 'set by its pricing program' : 'due to load'
   const load =
     now.factorPermille === 1_000
       ? ''
       : ` ${credits(now.coreHour)}, ${timesText(now.factorPermille)} ${cause}`
-  const price = `${credits(now.askedCoreHour)} cr a core-hour`
-  const whose = own ? 'other sites' : 'this site'
-  return `${printable(site)}${when}: ${price} for ${whose} now (${printable(now.row)}${load})`
+  const price = `${credits(now.askedCoreHour)} cr per core-hour`
+  const payer = own ? 'other sites' : 'this site'
+  return `${printable(site)}${when}: ${price} for ${payer} now (${printable(now.row)}${load})`
 }
 
-/** `+01:00` */
+/** Formats a UTC offset, such as `+01:00`. */
 export function offsetText(offsetMinutes: number): string {
   const size = Math.abs(offsetMinutes)
   const two = (count: number): string => String(count).padStart(2, '0')

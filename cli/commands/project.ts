@@ -1,4 +1,5 @@
-// `gridnode project`: what the site's projects may still spend, and who has spent it.
+// `gridnode project`: shows the remaining allowance of the site's projects and their spending per
+// user.
 
 import type { ProjectHomesResponse } from '../../node/http/api/relations.ts'
 import type { ProjectRow } from '../../node/http/api/users.ts'
@@ -10,17 +11,22 @@ import { allowanceTable } from '../jobs/allowance-table.ts'
 export const project: Command = {
   usage: ['[options] [NAME]'],
   about:
-    'What the projects of the config get, have spent and have left. With NAME also who has spent ' +
-    'it: in the period of its allowance, or in this month where another site has that. At the ' +
-    "project's authority also what each home was granted and reports as spent. People " +
-    "see their own with 'gridnode account'.",
+    'Shows the allowance, spending and remaining credits of the configured projects. With ' +
+    'NAME, it also shows the spending per user: for the current allowance period or, if ' +
+    "another site manages the allowance, for the current month. At the project's authority, it " +
+    'also shows the amount granted to each home and the spending that it reported. Users can ' +
+    "view their own allowances with 'gridnode account'.",
   options: {
-    month: { kind: 'value', value: 'MONTH', help: 'with NAME: what was spent in it (2026-03)' },
+    month: {
+      kind: 'value',
+      value: 'MONTH',
+      help: 'with NAME: show the spending in this month (2026-03)',
+    },
   },
   examples: [
-    ['gridnode project', 'all projects'],
-    ['gridnode project physics', 'and who has spent what'],
-    ['gridnode project climate --month 2026-03', "a month's sum over all homes"],
+    ['gridnode project', 'list all projects'],
+    ['gridnode project physics', 'show one project and its spending per user'],
+    ['gridnode project climate --month 2026-03', "show one month's spending across all homes"],
   ],
   run: runProject,
 }
@@ -35,10 +41,10 @@ async function runProject(context: Context): Promise<number> {
   } = context
   if (more.length > 0) throw usageFailure(`expected one NAME, got '${name} ${more.join(' ')}'`)
   const month = context.args.value('month')
-  if (month !== undefined && name === undefined) throw usageFailure('--month needs a NAME')
+  if (month !== undefined && name === undefined) throw usageFailure('--month requires a NAME')
   const rows = await context.client().get<readonly ProjectRow[]>('/v1/projects', { name })
   if (name !== undefined && rows.length === 0) {
-    throw failure('not_found', `the config has no section [project.${name}]`)
+    throw failure('not_found', `the configuration has no section [project.${name}]`)
   }
   const spending =
     name === undefined
@@ -59,7 +65,7 @@ function textOf(
   rows: readonly ProjectRow[],
   spending: ProjectHomesResponse | undefined,
 ): string {
-  if (rows.length === 0) return 'the config has no projects\n'
+  if (rows.length === 0) return 'no projects are configured\n'
   const limited = rows.flatMap(({ allowance }) => allowance ?? [])
   const free = rows
     .filter(({ allowance }) => !allowance)
@@ -73,7 +79,7 @@ function textOf(
       : spending.homes.length > 1
         ? `\n${homesText(context, spending)}`
         : people.length === 0
-          ? 'nobody has spent anything\n'
+          ? 'no spending recorded\n'
           : `\n${usersTable(context, people)}`)
   )
 }
@@ -107,7 +113,7 @@ function homesText(context: Context, { months, homes, spent }: ProjectHomesRespo
 function usersTable({ terminal, style }: Context, users: ProjectRow['people']): string {
   return table(
     [
-      { title: 'PERSON', shrinkTo: 8 },
+      { title: 'USER', shrinkTo: 8 },
       { title: 'SPENT', align: 'right' },
     ],
     users.map(({ user, spent }) => [printable(user) || '(none)', credits(spent)]),

@@ -1,4 +1,4 @@
-// `gridnode quote`: what a job would cost and when it would be done, before it is submitted.
+// `gridnode quote`: estimates the cost and completion time of a job before it is submitted.
 
 import type { QuoteResponse } from '../../node/http/api/quotes.ts'
 import type { OptionTable } from '../base/arguments.ts'
@@ -12,44 +12,45 @@ import { jobOptionTable } from './submit.ts'
 
 const options: OptionTable = {
   ...jobOptionTable,
-  all: { kind: 'flag', help: 'also plans that another one beats, and why sites do not bid' },
+  all: { kind: 'flag', help: 'also show dominated plans, and why sites do not bid' },
 }
 
 export const quote: Command = {
   usage: ['[options] SCRIPT [args...]', '[options] -- COMMAND [args...]'],
   about:
-    'Asks the sites what a job would cost and when it would be done. Nothing is submitted, sent ' +
-    'or reserved. Takes the options of submit.',
+    "Requests estimates of a job's cost and completion time from the sites. Nothing is " +
+    "submitted, uploaded or reserved. It accepts the same job options as 'gridnode submit'.",
   options,
   stopAtWord: true,
   examples: [
-    ['gridnode quote train.sh', 'what there is to choose from'],
-    ['gridnode quote --all train.sh', 'every plan, and why sites do not bid'],
-    ['gridnode submit --take 2 train.sh', 'then: the second plan, as it was shown'],
+    ['gridnode quote train.sh', 'list the available plans'],
+    ['gridnode quote --all train.sh', 'list all plans, and the reasons of sites that do not bid'],
+    ['gridnode submit --take 2 train.sh', 'submit the job with the second plan of the last quote'],
   ],
   notes:
-    'AT MOST is what would be set aside: no more is charged. USUALLY is the cost if tasks run as ' +
-    'long as your earlier ones of this name did. DONE BY counts the whole walltime. * marks ' +
-    'where the job would go without a choice. For ten minutes a plan can be taken.\n\n' +
-    'Exit codes: 0 there are plans, 1 there are none, 2 wrong usage, 3 the node is not running.',
+    'AT MOST is the amount that would be reserved; the charge cannot exceed it. TYPICAL is the ' +
+    'cost if the tasks run as long as those of your earlier jobs with this name. DONE BY ' +
+    'assumes the full walltime. * marks the plan that is used by default. A plan is valid for ' +
+    'ten minutes.\n\nExit codes: 0 plans are available, 1 no plan is available, 2 usage error, ' +
+    '3 the daemon is not running.',
   run: runQuote,
 }
 
 async function runQuote(context: Context): Promise<number> {
   const { args, terminal, json } = context
   const job = await quotedJob(context)
-  const answer = await askQuote(context, job)
+  const response = await askQuote(context, job)
   if (json) {
-    await terminal.out.write(jsonText(answer))
-    return answer.plans.length > 0 ? exitCodes.done : exitCodes.failed
+    await terminal.out.write(jsonText(response))
+    return response.plans.length > 0 ? exitCodes.done : exitCodes.failed
   }
-  const best = answer.plans.find((plan) => plan.best) ?? answer.plans[0]
-  if (!best) throw noPlan(job, answer)
+  const best = response.plans.find((plan) => plan.best) ?? response.plans[0]
+  if (!best) throw noPlan(job, response)
   await terminal.out.write(
-    `${sizeText(job.document, answer.tasks)}\n` +
-      plansText(context, answer, args.flag('all')) +
-      laterText(context, answer) +
-      `take one: ${sameCommand(context, 'submit', ['--take', String(best.number)])}\n`,
+    `${sizeText(job.document, response.tasks)}\n` +
+      plansText(context, response, args.flag('all')) +
+      laterText(context, response) +
+      `to submit: ${sameCommand(context, 'submit', ['--take', String(best.number)])}\n`,
   )
   return exitCodes.done
 }
@@ -57,10 +58,10 @@ async function runQuote(context: Context): Promise<number> {
 function laterText(context: Context, { later, madeEpochMs }: QuoteResponse): string {
   if (!later) return ''
   const clock = clockText(later.epochMs, madeEpochMs)
-  // The time alone is the next one of that name.
+  // A time without a date refers to its next occurrence.
   const begin = ['--begin', clock.slice(-5)]
   return (
-    `from ${clock} on about ${credits(later.about)} at ${printable(later.site)} by its ` +
+    `from ${clock}, about ${credits(later.about)} at ${printable(later.site)} according to its ` +
     `price list:\n  ${sameCommand(context, 'submit', begin)}\n`
   )
 }

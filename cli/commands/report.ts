@@ -1,5 +1,4 @@
-// `gridnode report`: what jobs have used and cost, by month, site, home, user, project, queue or
-// job.
+// `gridnode report`: reports usage and cost by month, site, home, user, project, queue or job.
 
 import type { ReportResponse } from '../../node/http/api/report.ts'
 import { reportCsv } from '../../protocol/accounting/report-csv.ts'
@@ -15,69 +14,74 @@ import { credits, jsonText, plural, table } from '../base/output.ts'
 export const report: Command = {
   usage: ['[options]'],
   about:
-    'What jobs have used and cost, by month in UTC. It counts tasks that have run, in the month ' +
-    'in which they ended, and a job once, with the first of them. Credits count in the month in ' +
-    "which they were accepted, so those of a month and site are those of 'gridnode invoice'. " +
-    'With people.own_work they are also what people have paid for jobs at home.',
+    'Reports the usage and cost of jobs by month (UTC). A task that ran is counted in the ' +
+    'month in which it finished, and a job is counted once, with its first such task. Credits ' +
+    'are counted in the month in which they were accepted, so the amounts for a month and site ' +
+    "match 'gridnode invoice'. With people.own_work, credits also include charges to users for " +
+    'jobs run at the home site.',
   options: {
     period: {
       kind: 'value',
       short: 'p',
       value: 'PERIOD',
-      help:
-        'a month (2026-03), months (2026-01..2026-03), a year (2026), last-month; ' +
-        'default: everything',
+      help: 'a month (2026-03), range (2026-01..2026-03), year (2026) or last-month (default: all)',
     },
     by: {
       kind: 'value',
       value: 'COLUMNS',
-      help: `some of ${reportGroups.join()}; default: month`,
+      help: `group by any of ${reportGroups.join()} (default: month)`,
     },
     for: {
       kind: 'value',
       value: 'WHOM',
       help:
-        "own (this site's users, wherever their jobs ran), others (other sites' jobs that " +
-        'ran here) or here (all that ran here); default: own',
+        'own (jobs of local users, at any site; default), others (guest jobs) or here (all ' +
+        'jobs run at this site)',
     },
-    home: { kind: 'value', value: 'SITE', help: 'only jobs of this home' },
-    site: { kind: 'value', value: 'SITE', help: 'only what ran there' },
+    home: { kind: 'value', value: 'SITE', help: 'only jobs from this home' },
+    site: { kind: 'value', value: 'SITE', help: 'only tasks that ran at this site' },
     user: { kind: 'value', value: 'USER', help: 'only jobs of this user' },
     project: { kind: 'value', value: 'PROJECT', help: 'only jobs of this project' },
-    queue: { kind: 'value', value: 'QUEUE', help: 'only jobs of this queue' },
+    queue: { kind: 'value', value: 'QUEUE', help: 'only jobs in this queue' },
     format: {
       kind: 'value',
       short: 'f',
       value: 'FORMAT',
       help:
-        'text, csv, json, html (a page to print), or for own jobs ur (OGF Usage Records 2.0) ' +
-        'or apel (EMI CAR, for APEL); default text',
+        'text (default), csv, json, html (printable); with --for own also ur (OGF Usage ' +
+        'Records 2.0) or apel (EMI CAR, for APEL)',
     },
-    spreadsheet: { kind: 'flag', help: 'csv that spreadsheets open with the right letters' },
+    spreadsheet: { kind: 'flag', help: 'CSV with a byte order mark, for spreadsheets' },
     comma: {
       kind: 'flag',
       shownAs: 'decimal-comma',
-      help: 'csv with ; between columns, and decimals such as 1,5',
+      help: 'CSV with semicolons as separators and decimal commas (1,5)',
     },
   },
   examples: [
-    ['gridnode report --by month,project', 'what each project has used'],
-    ['gridnode report -p last-month --by user,site -f csv', 'for a program, by cron'],
-    ['gridnode report --by month,user --spreadsheet > used.csv', 'to open in a spreadsheet'],
-    ['gridnode report -p 2026-12 --by job --user ada', "ada's jobs of December, the dearest first"],
-    ['gridnode report -p 2026 --by month,project -f html > 2026.html', 'to print'],
-    ['gridnode report -p last-month -f ur', 'for an accounting system, with users and projects'],
-    ['gridnode report --for others --by month,home', 'whom this cluster has worked for'],
+    ['gridnode report --by month,project', 'show the monthly usage of each project'],
+    ['gridnode report -p last-month --by user,site -f csv', "export last month's usage as CSV"],
+    ['gridnode report --by month,user --spreadsheet > used.csv', 'create a file for a spreadsheet'],
+    [
+      'gridnode report -p 2026-12 --by job --user ada',
+      "list ada's jobs in December, most expensive first",
+    ],
+    ['gridnode report -p 2026 --by month,project -f html > 2026.html', 'create a printable report'],
+    [
+      'gridnode report -p last-month -f ur',
+      'export usage records with users and projects for an accounting system',
+    ],
+    ['gridnode report --for others --by month,home', 'show the usage of guest jobs by home site'],
   ],
   notes:
-    'USED is the part of its cores that tasks have kept busy, where hosts tell it; WAIT the mean ' +
-    'time from the submission of a job to the start of a task. REFUNDED is the part of COST ' +
-    "that 'gridnode refund' has returned to users.\n\n" +
-    'Other sites do not say whose jobs they send, so users and projects are known of own jobs ' +
-    'alone. With job there is a row for each job and site, the dearest first. The newest 50,000 ' +
-    'have one, also when the jobs themselves are forgotten. In CSV there is no row for the ' +
-    "total. A text that a spreadsheet would take for a formula has a ' before it. With ur there " +
-    'is one record for each month, job and site; the same record again replaces the older one.',
+    'USED is the CPU efficiency of the tasks, where the host reports it. WAIT is the mean time ' +
+    'from the submission of a job to the start of a task. REFUNDED is the part of COST that ' +
+    "was returned to users with 'gridnode refund'.\n\nUsers and projects are reported only for " +
+    'jobs of local users. With --by job, there is one row per job and site, most expensive ' +
+    'first. The 50,000 most recent rows are retained, even after the jobs have been purged. ' +
+    'CSV output has no total row, and text that a spreadsheet would interpret as a formula is ' +
+    "prefixed with '. The ur format has one record per month, job and site; a repeated record " +
+    'replaces the earlier one.',
   run: runReport,
 }
 
@@ -85,21 +89,24 @@ const formats = ['text', 'csv', 'json', 'html', 'ur', 'apel'] as const
 
 async function runReport(context: Context): Promise<number> {
   const { args, terminal, json } = context
-  if (args.words.length > 0) throw usageFailure(`expected options, got '${args.words.join(' ')}'`)
+  if (args.words.length > 0) throw usageFailure(`unexpected argument '${args.words.join(' ')}'`)
   const form = { hasMark: args.flag('spreadsheet'), hasCommas: args.flag('comma') }
   const isForm = form.hasMark || form.hasCommas
   const named = args.value('format') ?? (json ? 'json' : isForm ? 'csv' : 'text')
   const format = formats.find((one) => one === named)
   if (!format) throw usageFailure(`--format: expected ${formats.join(', ')}, got '${named}'`)
-  if (isForm && format !== 'csv') throw usageFailure('--spreadsheet and --comma are for csv')
+  if (isForm && format !== 'csv')
+    throw usageFailure('--spreadsheet and --decimal-comma require --format csv')
   const isRecords = format === 'ur' || format === 'apel'
   if (isRecords && args.value('by') !== undefined) {
-    throw usageFailure(`--by and --format ${format} exclude each other: each job has a record`)
+    throw usageFailure(
+      `--by and --format ${format} are mutually exclusive: records are always per job`,
+    )
   }
   const by = (isRecords ? recordColumns : (args.value('by') ?? 'month')).split(',')
   const unknown = by.find((one) => !reportGroups.some((group) => group === one))
   if (unknown !== undefined) {
-    throw usageFailure(`--by: expected some of ${reportGroups.join()}, got '${unknown}'`)
+    throw usageFailure(`--by: expected any of ${reportGroups.join()}, got '${unknown}'`)
   }
   const scope = args.value('for') ?? 'own'
   if (!reportScopes.some((one) => one === scope)) {
@@ -112,14 +119,15 @@ async function runReport(context: Context): Promise<number> {
   )
   if (isRecords && scope !== 'own') {
     throw usageFailure(
-      `--format ${format} is for own jobs; gridnode invoice SITE --format ${format} has others`,
+      `--format ${format} requires --for own; for guest jobs, use gridnode invoice SITE ` +
+        `--format ${format}`,
     )
   }
   if (by.includes('job') && scope !== 'own') {
-    throw usageFailure(`--by job is for own jobs, got --for ${scope}`)
+    throw usageFailure(`--by job requires --for own, got --for ${scope}`)
   }
   const months = monthsOf(args.value('period'), monthOf(terminal.nowEpochMs()))
-  const answer = await context.client().get<ReportResponse>('/v1/report', {
+  const response = await context.client().get<ReportResponse>('/v1/report', {
     ...months,
     scope,
     ...only,
@@ -127,13 +135,13 @@ async function runReport(context: Context): Promise<number> {
   })
   await terminal.out.write(
     format === 'json'
-      ? jsonText(answer)
+      ? jsonText(response)
       : format === 'csv'
-        ? reportCsv(answer, form)
+        ? reportCsv(response, form)
         : format === 'html'
-          ? reportHtml(answer, {
+          ? reportHtml(response, {
               only,
-              older: unlistedText(answer),
+              older: unlistedText(response),
               period:
                 args.value('period') === undefined
                   ? 'all months'
@@ -141,14 +149,15 @@ async function runReport(context: Context): Promise<number> {
               nowEpochMs: terminal.nowEpochMs(),
             })
           : isRecords
-            ? recordsText(answer, terminal.nowEpochMs(), format)
-            : reportText(context, answer),
+            ? recordsText(response, terminal.nowEpochMs(), format)
+            : reportText(context, response),
   )
-  if (isRecords && answer.unlisted) await terminal.err.write(`no record: ${unlistedText(answer)}`)
+  if (isRecords && response.unlisted)
+    await terminal.err.write(`not exported: ${unlistedText(response)}`)
   return exitCodes.done
 }
 
-/** All that tells records of one job apart. */
+/** The columns that distinguish the records of a job. */
 const recordColumns = 'month,user,queue,job'
 
 function recordsText(
@@ -180,12 +189,12 @@ function recordsText(
 
 function unlistedText({ unlisted }: ReportResponse): string {
   return unlisted
-    ? `${plural(unlisted.tasks, 'task')} for ${credits(unlisted.amount)} ` +
-        'more, of jobs that are not kept one by one\n'
+    ? `${plural(unlisted.tasks, 'more task')} costing ${credits(unlisted.amount)}, from jobs ` +
+        'that are not recorded individually\n'
     : ''
 }
 
-/** The first and the last month of a period. Throws a usage failure. */
+/** Returns the first and last month of a period. Throws a usage failure if it is invalid. */
 export function monthsOf(
   text: string | undefined,
   now: string,
@@ -193,15 +202,15 @@ export function monthsOf(
   const months = parseMonths(text ?? '', now)
   if (months) return months
   throw usageFailure(
-    '--period: expected a month such as 2026-03, months such as ' +
-      `2026-01..2026-03, a year, or last-month, got '${text}'`,
+    '--period: expected a month such as 2026-03, a range such as 2026-01..2026-03, a year, or ' +
+      `last-month, got '${text}'`,
   )
 }
 
-function reportText({ terminal, style }: Context, answer: ReportResponse): string {
-  const older = unlistedText(answer)
-  if (answer.since === undefined) return older || 'nothing has run yet that is counted\n'
-  const { titles, splits, rows } = reportTable(answer)
+function reportText({ terminal, style }: Context, response: ReportResponse): string {
+  const older = unlistedText(response)
+  if (response.since === undefined) return older || 'no usage recorded yet\n'
+  const { titles, splits, rows } = reportTable(response)
   const text = table(
     titles.map((name, at) => ({
       title: name.toUpperCase(),
@@ -210,5 +219,5 @@ function reportText({ terminal, style }: Context, answer: ReportResponse): strin
     rows.map((cells) => [...cells]),
     { width: terminal.out.columns(), style },
   )
-  return `${text}${older}kept since ${answer.since}, months in UTC\n`
+  return `${text}${older}recorded since ${response.since}, months in UTC\n`
 }

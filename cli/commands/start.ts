@@ -1,5 +1,5 @@
-// `gridnode start`: runs the site in the foreground, or with --wait in the background. Only this
-// command loads the node itself.
+// `gridnode start`: runs the daemon in the foreground or, with --wait, in the background. No other
+// command loads the daemon's code.
 
 import { spawn, type ChildProcess } from 'node:child_process'
 import { resolve } from 'node:path'
@@ -11,47 +11,51 @@ import { CommandFailure, exitCodes, failure, usageFailure } from '../base/failur
 export const start: Command = {
   usage: ['[options]'],
   about:
-    'Runs the site of the data directory until SIGTERM or Ctrl-C, and then stops in good order; ' +
-    'jobs that run go on and are found again at the next start. SIGHUP has it read its config ' +
-    'again. The log goes to stderr, as JSON lines unless that is a terminal. When the site is ' +
-    'up, one line on stdout says so, and systemd is told (Type=notify).',
+    'Runs the daemon for the data directory until it receives SIGTERM or Ctrl-C, and then ' +
+    'shuts down gracefully. Running jobs continue and are recovered at the next start. SIGHUP ' +
+    'reloads the configuration. The log is written to standard error, as JSON lines unless ' +
+    'that is a terminal. When the site is up, the daemon prints one line to standard output ' +
+    'and notifies systemd (Type=notify).',
   options: {
     wait: {
       kind: 'flag',
-      help: 'start it in the background unless it runs, and end when it is up',
+      help: 'start in the background unless already running, and exit when the site is up',
     },
   },
   examples: [
-    ['gridnode start', 'the site in ~/.gridnode'],
-    ['gridnode start --dir /srv/grid 2>> /var/log/gridnode.log', 'with its log in a file'],
-    ['gridnode start --wait 2>> node.log && gridnode invite > token', 'in a script'],
+    ['gridnode start', 'start the site in ~/.gridnode'],
+    ['gridnode start --dir /srv/grid 2>> /var/log/gridnode.log', 'write the log to a file'],
+    [
+      'gridnode start --wait 2>> daemon.log && gridnode invite > token',
+      'start the daemon from a script',
+    ],
   ],
   notes:
-    'Exit codes: 0 stopped when asked to (with --wait: the site is up), 1 could not start ' +
-    'or could not go on.',
+    'Exit codes: 0 clean shutdown (with --wait: the site is up), 1 startup failed or a fatal ' +
+    'error occurred.',
   run: runStart,
 }
 
 const program = fileURLToPath(new URL('../main.ts', import.meta.url))
 const waitMsMax = 600_000
-const askEachMs = 200
+const pollIntervalMs = 200
 
 async function runStart(context: Context): Promise<number> {
   const { args } = context
-  if (args.words.length > 0) throw usageFailure(`expected no words, got ${args.words.join(' ')}`)
-  await sayWhichCounts(context)
+  if (args.words.length > 0) throw usageFailure(`unexpected argument '${args.words.join(' ')}'`)
+  await warnOfDirectoryOverride(context)
   return args.flag('wait') ? startAndWait(context) : runSite(context)
 }
 
 /**
- * Names the directory that is used when --dir and $GRIDNODE_DIR differ. A second node of one site
- * would sign other statements under the same numbers.
+ * Reports which directory is used if --dir and $GRIDNODE_DIR differ. A second daemon for the same
+ * site would sign conflicting statements with the same sequence numbers.
  */
-async function sayWhichCounts({ args, directory, terminal }: Context): Promise<void> {
+async function warnOfDirectoryOverride({ args, directory, terminal }: Context): Promise<void> {
   const other = terminal.env['GRIDNODE_DIR']
   if (args.value('dir') === undefined || !other) return
   if (resolve(terminal.cwd, other) === directory) return
-  await terminal.err.write(`note: --dir counts, ${directory}, and not GRIDNODE_DIR, ${other}\n`)
+  await terminal.err.write(`note: --dir ${directory} overrides GRIDNODE_DIR (${other})\n`)
 }
 
 async function runSite({ directory, json, terminal }: Context): Promise<number> {
@@ -62,9 +66,9 @@ async function runSite({ directory, json, terminal }: Context): Promise<number> 
   try {
     const { openServiceManager } = await import('../../node/service-manager.ts')
     const manager = openServiceManager(process.env)
-    const tell = async (...lines: readonly string[]): Promise<void> => {
+    const notify = async (...lines: readonly string[]): Promise<void> => {
       const problem = await manager.tell(...lines)
-      if (problem !== undefined) await terminal.err.write(`systemd was not told: ${problem}\n`)
+      if (problem !== undefined) await terminal.err.write(`cannot notify systemd: ${problem}\n`)
     }
     const { start: startNode } = await import('../../node/start.ts')
     const node = await startNode({
@@ -80,11 +84,11 @@ async function runSite({ directory, json, terminal }: Context): Promise<number> 
         ? `${JSON.stringify({ site, pid: process.pid, socket: socketPath, addresses })}\n`
         : `${text}\n`,
     )
-    await tell('READY=1', `STATUS=${text}`)
+    await notify('READY=1', `STATUS=${text}`)
     manager.watch(node.health)
     const code = await ended.promise
     manager.stop()
-    await tell('STOPPING=1')
+    await notify('STOPPING=1')
     await node.stop()
     return code
   } finally {
@@ -93,29 +97,31 @@ async function runSite({ directory, json, terminal }: Context): Promise<number> 
   }
 }
 
-/** If another process starts the same site at the same time, one of them runs it, and both wait. */
+/**
+ * If two processes start the same site concurrently, one daemon runs and both processes wait for
+ * it.
+ */
 async function startAndWait(context: Context): Promise<number> {
   const { directory, json, terminal } = context
   const { isLocked } = await import('../../node/site/lock.ts')
-  const lastEpochMs = terminal.nowEpochMs() + waitMsMax
+  const deadlineEpochMs = terminal.nowEpochMs() + waitMsMax
   let child: ChildProcess | undefined
-  let info = await answering(context)
+  let info = await infoIfRunning(context)
   while (!info) {
     if (!isLocked(directory)) {
       if (child && !isRunning(child)) {
-        throw failure('not_started', 'the site did not start; the lines above say why')
+        throw failure('not_started', 'the daemon failed to start; see the messages above')
       }
       child ??= inBackground(context)
     }
-    if (terminal.nowEpochMs() > lastEpochMs) {
+    if (terminal.nowEpochMs() > deadlineEpochMs) {
       throw failure(
         'timeout',
-        `the site is not up after ${waitMsMax / 60_000} minutes; it ` +
-          'goes on with its start, see its log',
+        `the daemon is still starting after ${waitMsMax / 60_000} minutes; see its log`,
       )
     }
-    await terminal.sleep(askEachMs)
-    info = await answering(context)
+    await terminal.sleep(pollIntervalMs)
+    info = await infoIfRunning(context)
   }
   const { site, pid } = info
   await terminal.out.write(
@@ -125,8 +131,8 @@ async function startAndWait(context: Context): Promise<number> {
 }
 
 function inBackground({ directory, terminal }: Context): ChildProcess {
-  const words = ['--disable-warning=ExperimentalWarning', program, 'start', '--dir', directory]
-  const child = spawn(process.execPath, words, {
+  const argv = ['--disable-warning=ExperimentalWarning', program, 'start', '--dir', directory]
+  const child = spawn(process.execPath, argv, {
     detached: true,
     stdio: ['ignore', 'ignore', 'inherit'],
     cwd: '/',
@@ -139,12 +145,13 @@ function inBackground({ directory, terminal }: Context): ChildProcess {
 const isRunning = ({ exitCode, signalCode }: ChildProcess): boolean =>
   exitCode === null && signalCode === null
 
-async function answering(context: Context): Promise<NodeInfo | undefined> {
+async function infoIfRunning(context: Context): Promise<NodeInfo | undefined> {
   try {
     return await context.client().get<NodeInfo>('/v1/info')
   } catch (error) {
-    const isAway = error instanceof CommandFailure && error.exitCode === exitCodes.unreachable
-    if (!isAway) throw error
+    const isUnreachable =
+      error instanceof CommandFailure && error.exitCode === exitCodes.unreachable
+    if (!isUnreachable) throw error
     return undefined
   }
 }

@@ -1,4 +1,4 @@
-// `gridnode status`: lists jobs, or shows one in full.
+// `gridnode status`: lists jobs, or shows the details of a job.
 
 import type { JobSummary, NodeInfo } from '../../node/http/api/jobs.ts'
 import { isPattern, likeName } from '../../protocol/base/name-pattern.ts'
@@ -16,51 +16,52 @@ import { paintState } from '../jobs/job-text.ts'
 export const status: Command = {
   usage: ['[options]', 'JOB...'],
   about:
-    'Without JOB: the jobs that have not ended and those that ended lately, newest first. With ' +
-    'JOB (an id, its first 4 or more digits, or a job name): everything about it; with tasks ' +
-    'as in 3f2a[3-5] those alone; with a site as in 3f2a@b.example the job of that home. A ' +
-    'name selects your newest job of that name; --name lists all of them. Processor ' +
-    'time and memory are shown as far as the sites have measured them; brief tasks end before ' +
-    'anybody has looked at their memory. Failed tasks are grouped by the last line of their ' +
-    'standard error, and the end of that log is shown. At a shared site the list has only ' +
-    "your own jobs, and the script and logs of other users' jobs are private.",
+    'Without JOB, lists unfinished and recently finished jobs, newest first. With JOB, shows ' +
+    'the details of that job. JOB is a job id, a prefix of at least 4 digits, or a job name. ' +
+    'Append task indices as in 3f2a[3-5], and a remote home site as in 3f2a@b.example. A name ' +
+    'selects your newest job with that name; --name lists all of them.',
   options: {
-    all: { kind: 'flag', short: 'a', help: 'all jobs the node remembers: 30 days after their end' },
+    all: { kind: 'flag', short: 'a', help: 'all retained jobs (up to 30 days after they finish)' },
     open: { kind: 'flag', shownAs: 'unfinished', help: 'only pending and running jobs' },
     ended: { kind: 'flag', shownAs: 'finished', help: 'only finished jobs' },
     user: { kind: 'value', short: 'u', value: 'NAME', help: 'only jobs of this user' },
-    'all-users': { kind: 'flag', short: 'A', help: 'jobs of all users, with a column USER' },
-    name: { kind: 'value', value: 'NAME', help: 'only jobs of this name, or like it with * and ?' },
+    'all-users': { kind: 'flag', short: 'A', help: 'jobs of all users, with a USER column' },
+    name: { kind: 'value', value: 'NAME', help: 'only jobs with this name; * and ? are wildcards' },
     state: { kind: 'value', value: 'STATE', help: 'only jobs in this state: held, active, ...' },
     site: { kind: 'value', value: 'SITE', help: 'only jobs with tasks at this site' },
-    queue: { kind: 'value', short: 'q', value: 'NAME', help: 'only jobs of this queue' },
+    queue: { kind: 'value', short: 'q', value: 'NAME', help: 'only jobs in this queue' },
     project: { kind: 'value', value: 'NAME', help: 'only jobs of this project' },
-    home: { kind: 'value', value: 'SITE', help: 'your jobs whose home is another site' },
-    limit: { kind: 'value', short: 'n', value: 'N', help: 'at most N jobs (default 20)' },
+    home: { kind: 'value', value: 'SITE', help: 'your jobs at another home site' },
+    limit: { kind: 'value', short: 'n', value: 'N', help: 'maximum number of jobs (default: 20)' },
   },
   examples: [
-    ['gridnode status', 'what is going on'],
-    ['gridnode status 3f2a', 'one job: its tasks, contracts and money'],
-    ["gridnode status --json | jq -r '.[] | .job'", 'ids for a script'],
+    ['gridnode status', 'list current and recent jobs'],
+    ['gridnode status 3f2a', 'show the tasks, contracts and cost of a job'],
+    ["gridnode status --json | jq -r '.[] | .job'", 'print the job ids for a script'],
   ],
+  notes:
+    'CPU time and memory usage are shown if the sites have measured them; short tasks may ' +
+    'finish before their memory is sampled. Failed tasks are grouped by the last line of their ' +
+    'standard error, and the end of that log is shown. At a shared site, the list contains only ' +
+    "your own jobs, and the scripts and logs of other users' jobs are private.",
   run: runStatus,
 }
 
-/** The most jobs in one answer of this node, and of another site. */
-const jobsHereMax = 1_000
-const jobsThereMax = 200
+/** Maximum number of jobs per response from the local daemon and from a remote site. */
+const localJobsMax = 1_000
+const remoteJobsMax = 200
 
 async function runStatus(context: Context): Promise<number> {
   const { args, terminal, json } = context
-  // Loaded only here: the list needs neither its packages for signatures nor its texts.
+  // Loaded lazily, because the list needs neither the signature packages nor the detail formatting.
   if (args.words.length > 0) {
     const { showJobs } = await import('../jobs/show-jobs.ts')
     return showJobs(context, async () => args.value('user') ?? (await defaultUser(context)))
   }
   const chosen = (['all', 'open', 'ended'] as const).filter((name) => args.flag(name))
-  if (chosen.length > 1) throw usageFailure(`choose one of --${chosen.join(' and --')}`)
+  if (chosen.length > 1) throw usageFailure(`--${chosen.join(' and --')} are mutually exclusive`)
   const limit =
-    numberOption(args, 'limit', { max: jobsHereMax }) ?? (chosen[0] === 'all' ? jobsHereMax : 20)
+    numberOption(args, 'limit', { max: localJobsMax }) ?? (chosen[0] === 'all' ? localJobsMax : 20)
   const filter = {
     name: args.value('name'),
     state: stateAsked(args),
@@ -84,52 +85,54 @@ async function runStatus(context: Context): Promise<number> {
     throw usageFailure('--all-users cannot be combined with --user or --home')
   }
   const own = home === undefined ? await defaultUser(context) : undefined
-  const here = { state, is, ...facts, ...named, user: args.value('user') ?? own }
-  const looked = isFiltered ? jobsThereMax : Math.min(jobsThereMax, limit)
-  const there =
+  const query = { state, is, ...facts, ...named, user: args.value('user') ?? own }
+  const remoteLimit = isFiltered ? remoteJobsMax : Math.min(remoteJobsMax, limit)
+  const remoteJobs =
     home === undefined
       ? undefined
       : await (
           await import('../jobs/job-home.ts')
         ).jobsAt<readonly JobSummary[]>(context, home, {
           state,
-          limit: looked,
+          limit: remoteLimit,
         })
-  const jobs = there
-    ? there
+  const jobs = remoteJobs
+    ? remoteJobs
         .filter(
           (job) =>
             passes(job, { ...filter, name: undefined }) &&
             (name === undefined || likeName(name, job.name)),
         )
         .slice(0, limit)
-    : await context.client().get<readonly JobSummary[]>('/v1/jobs', { ...here, limit })
-  const isCut = there
-    ? there.length === looked
-    : !json && jobs.length === limit && (await hasOlder(context, { ...here, skip: limit }))
-  const older = !isCut
+    : await context.client().get<readonly JobSummary[]>('/v1/jobs', { ...query, limit })
+  const isTruncated = remoteJobs
+    ? remoteJobs.length === remoteLimit
+    : !json && jobs.length === limit && (await hasOlder(context, { ...query, skip: limit }))
+  const older = !isTruncated
     ? ''
-    : there
-      ? `only the newest ${looked} jobs there were looked at\n`
-      : `only the newest ${limit} are shown${limit < jobsHereMax ? '; --limit N shows more' : ''}\n`
+    : remoteJobs
+      ? `only the newest ${remoteLimit} jobs at that site were searched\n`
+      : `only the newest ${limit} are shown${limit < localJobsMax ? '; --limit N shows more' : ''}\n`
   await warnOfQuarantine(context)
   if (json) await terminal.out.write(jsonText(jobs))
   else if (jobs.length > 0) {
-    await terminal.out.write(listText(context, jobs) + older + (await nearlyText(context, jobs)))
+    await terminal.out.write(
+      listText(context, jobs) + older + (await allowanceWarnings(context, jobs)),
+    )
   } else {
     await terminal.out.write(
       older +
         (isPart
-          ? "no job is like that; 'gridnode status' lists all\n"
+          ? "no matching jobs; run 'gridnode status' to list all jobs\n"
           : own !== undefined
-            ? `${own} has no jobs; 'gridnode status --all-users' lists all users'\n`
-            : "no jobs. Hand one in with 'gridnode submit SCRIPT'.\n"),
+            ? `${own} has no jobs; run 'gridnode status --all-users' to list all jobs\n`
+            : "no jobs. Submit one with 'gridnode submit SCRIPT'.\n"),
     )
   }
   return exitCodes.done
 }
 
-/** The user whose jobs are listed unless an option selects others; undefined: all users. */
+/** Returns the user whose jobs are listed by default, or undefined for all users. */
 async function defaultUser(context: Context): Promise<string | undefined> {
   const { args, directory, terminal } = context
   const isChosen = args.flag('all-users') || args.value('user') !== undefined
@@ -138,7 +141,9 @@ async function defaultUser(context: Context): Promise<string | undefined> {
   return (await import('../base/user-key.ts')).userName(terminal)
 }
 
-/** Whether there are jobs behind those that were skipped. A node of version 1 cannot skip any. */
+/**
+ * Checks whether more jobs follow the skipped ones. A version 1 daemon does not support skipping.
+ */
 async function hasOlder(context: Context, query: Query): Promise<boolean> {
   const [next] = await context
     .client()
@@ -147,14 +152,20 @@ async function hasOlder(context: Context, query: Query): Promise<boolean> {
   return next !== undefined
 }
 
-/** What pays for the user's own jobs in the list, where it is nearly spent: a line for each. */
-async function nearlyText({ terminal }: Context, jobs: readonly JobSummary[]): Promise<string> {
+/**
+ * Returns one warning line for each nearly exhausted allowance that pays for the user's listed
+ * jobs.
+ */
+async function allowanceWarnings(
+  { terminal }: Context,
+  jobs: readonly JobSummary[],
+): Promise<string> {
   if (!jobs.some(({ allowance }) => allowance)) return ''
   const { userName } = await import('../base/user-key.ts')
   const own = userName(terminal)
   const lines = jobs.flatMap(({ allowance, user }) =>
     allowance && user === own
-      ? [`nearly spent: ${printable(allowanceText(allowance, user))}\n`]
+      ? [`nearly exhausted: ${printable(allowanceText(allowance, user))}\n`]
       : [],
   )
   return [...new Set(lines)].join('')

@@ -1,5 +1,5 @@
-// `gridnode submit`: reads the script and its directives, sends the inputs to the node, and signs
-// the job.
+// `gridnode submit`: reads the script and its directives, uploads the inputs to the daemon, and
+// signs and submits the job.
 
 import { relative } from 'node:path'
 import type { SubmitResponse } from '../../node/http/api/jobs.ts'
@@ -61,23 +61,23 @@ export const jobOptionTable: OptionTable = {
       kind: 'value',
       short: 'J',
       value: 'NAME',
-      help: "at most 128 bytes (default: the script's)",
+      help: 'job name, at most 128 bytes (default: the script name)',
     },
     array: {
       kind: 'value',
       short: 'a',
       value: 'TASKS',
-      help: 'many tasks: 0-15, 1-9:2, 1,5,7-9; %4 = at most 4 at once',
+      help: 'array indices: 0-15, 1-9:2, 1,5,7-9; %4 runs at most 4 tasks concurrently',
     },
     template: {
       kind: 'value',
       value: 'NAME',
-      help: 'the SCRIPT is one that the site offers to everybody',
+      help: "use one of the site's job templates as the script",
     },
     dialect: {
       kind: 'value',
       value: 'NAME',
-      help: 'read the script as slurm, pbs, torque, lsf or grid_engine does',
+      help: 'parse directives as slurm, pbs, torque, lsf or grid_engine',
     },
   }),
   ...underHeading('Resources', {
@@ -86,21 +86,21 @@ export const jobOptionTable: OptionTable = {
       short: 'c',
       value: 'N',
       aliases: [slurmAliases.cpus],
-      help: 'cores per task (default 1)',
+      help: 'cores per task (default: 1)',
     },
     memory: {
       kind: 'value',
       short: 'm',
       value: 'SIZE',
       aliases: [slurmAliases.mem],
-      help: 'memory per task (default 1GiB)',
+      help: 'memory per task (default: 1GiB)',
     },
     walltime: {
       kind: 'value',
       short: 't',
       value: 'TIME',
       aliases: [slurmAliases.time],
-      help: 'time limit per task: 90s, 2h (default 1h)',
+      help: 'time limit per task: 90s, 2h (default: 1h)',
     },
     gpus: {
       kind: 'value',
@@ -119,57 +119,61 @@ export const jobOptionTable: OptionTable = {
       kind: 'list',
       short: 'i',
       value: 'PATH[=NAME]',
-      help: "bring a file or directory into the job's directory (repeat)",
+      help: "input file or directory to copy into the job's directory (repeatable)",
     },
     out: {
       kind: 'list',
       short: 'o',
       value: 'PATTERN',
       help:
-        'return what matches, such as results/*.csv (repeat); default for a script with ' +
+        'output files to return, such as results/*.csv (repeatable); default for a script with ' +
         'scheduler directives: all new and changed files',
     },
     env: {
       kind: 'list',
       short: 'e',
       value: 'NAME[=VALUE]',
-      help: 'set a variable; without =VALUE as it is here (repeat)',
+      help: 'set an environment variable; without =VALUE, use its current value (repeatable)',
     },
   }),
   ...underHeading('Scheduling', {
-    queue: { kind: 'value', value: 'NAME', help: 'a queue of this site' },
+    queue: { kind: 'value', value: 'NAME', help: 'queue at the home site' },
     priority: {
       kind: 'value',
       value: 'N',
-      help: 'among your own jobs: 1 to 2047, the larger, the sooner (default 1024)',
+      help: 'priority among your jobs: 1 to 2047, highest first (default: 1024)',
     },
-    hold: { kind: 'flag', help: "wait for 'gridnode release'" },
+    hold: { kind: 'flag', help: "hold the job until 'gridnode release'" },
     after: {
       kind: 'value',
       value: 'LIST',
-      help: 'wait for jobs: afterok:3f2a:41bb,afterany:77c0 (? for any of them)',
+      help: 'dependencies: afterok:3f2a:41bb,afterany:77c0 (separate with ? if any one suffices)',
     },
-    begin: { kind: 'value', value: 'WHEN', help: 'not before now+2hours, 16:00, 2030-01-20T12:00' },
-    'start-by': { kind: 'value', value: 'WHEN', help: 'every task has started by then' },
+    begin: {
+      kind: 'value',
+      value: 'WHEN',
+      help: 'earliest start: now+2hours, 16:00, 2030-01-20T12:00',
+    },
+    'start-by': { kind: 'value', value: 'WHEN', help: 'latest start time of all tasks' },
     'start-within': {
       kind: 'value',
       value: 'TIME',
-      help: 'give up if no task can be placed for so long (default 7d)',
+      help: 'expire the job if no task can be placed for this long (default: 7d)',
     },
     deadline: {
       kind: 'value',
       value: 'WHEN',
-      help: 'every task has ended by then; a time as for --begin',
+      help: 'latest end time of all tasks; same format as --begin',
     },
     late: {
       kind: 'value',
       value: 'HOW',
-      help: 'tasks that cannot make it: end (default) or finish',
+      help: 'action for late tasks: end (default) or finish',
     },
   }),
   ...underHeading('Placement', {
     place: { kind: 'value', value: 'PLACE', help: 'anywhere (default), home or remote' },
-    sites: { kind: 'value', value: 'A,B', help: 'only these sites' },
+    sites: { kind: 'value', value: 'A,B', help: 'run only at these sites' },
     'sites-max': {
       kind: 'value',
       value: 'N',
@@ -180,19 +184,19 @@ export const jobOptionTable: OptionTable = {
     require: {
       kind: 'value',
       value: 'EXPR',
-      help: "what a site must have: 'speed_permille >= 1500'",
+      help: "site requirements: 'speed_permille >= 1500'",
     },
     rank: {
       kind: 'value',
       value: 'EXPR',
-      help: "which site is best, the larger the better: 'cores_free'",
+      help: "site preference, highest value first: 'cores_free'",
     },
   }),
   ...underHeading('Cost', {
     budget: {
       kind: 'value',
       value: 'CREDITS',
-      help: "the most the job may cost (default: by its size, from 100 up to the site's limit)",
+      help: "maximum cost of the job (default: based on its size, from 100 up to the site's limit)",
     },
     'at-most': {
       kind: 'value',
@@ -200,11 +204,11 @@ export const jobOptionTable: OptionTable = {
       shownAs: 'max-price',
       help: 'highest acceptable price: core-hour=2,gpu-hour=15',
     },
-    project: { kind: 'value', value: 'NAME', help: 'the project it is for' },
+    project: { kind: 'value', value: 'NAME', help: 'project to charge' },
     allocation: {
       kind: 'value',
       value: 'NAME',
-      help: "pay at other sites from this allocation of the home's",
+      help: 'allocation of the home site that pays for remote tasks',
     },
   }),
   ...underHeading('Notifications', {
@@ -215,7 +219,7 @@ export const jobOptionTable: OptionTable = {
         'notify on: start, end, fail (the first failed task), stuck, budget (90 % spent), ' +
         'all; also walltime-50, -80, -90 and -100 (percent used)',
     },
-    'notify-to': { kind: 'value', value: 'ADDRESS', help: 'by mail to these addresses: A,B' },
+    'notify-to': { kind: 'value', value: 'ADDRESS', help: 'comma-separated email addresses' },
   }),
 }
 
@@ -228,38 +232,45 @@ const options: OptionTable = {
       "show progress and exit with the job's exit code; on a terminal, also print the " +
       'output of a single-task job',
   },
-  fetch: { kind: 'value', value: 'DIR', help: 'wait, then bring the results into DIR' },
+  fetch: { kind: 'value', value: 'DIR', help: 'wait, then download the results into DIR' },
   ...choiceOptions,
-  'dry-run': { kind: 'flag', help: 'show what would be submitted, and do nothing' },
-  quiet: { kind: 'flag', short: 'q', help: 'print the job id only' },
+  'dry-run': { kind: 'flag', help: 'print the job document without submitting it' },
+  quiet: { kind: 'flag', short: 'q', help: 'print only the job id' },
 }
 
 export const submit: Command = {
   usage: ['[options] SCRIPT [args...]', '[options] -- COMMAND [args...]'],
   about:
-    'Hands a job to the node, which finds the sites that run it. Prints the id and ends, unless ' +
-    '--wait. A SCRIPT may carry options in #GRID lines, or in those of Slurm, PBS, LSF or Grid ' +
-    "Engine ('gridnode help directives', 'gridnode explain'). An option of the command line " +
-    "replaces that of the script. '-' reads the script from stdin.",
+    'Submits a job to the daemon, which selects the sites that run it. Unless --wait is given, ' +
+    'it prints the job id and exits. SCRIPT may contain options in #GRID lines or in Slurm, ' +
+    "PBS, LSF or Grid Engine directives (see 'gridnode help directives' and 'gridnode " +
+    "explain'). Command-line options override those in the script. '-' reads the script from " +
+    'standard input.',
   options,
   stopAtWord: true,
   examples: [
-    ['gridnode submit job.sh', 'with the options that the script carries'],
-    ['gridnode submit --array 1-100 --in data --out "out/*" --budget 20 --wait job.sh', 'an array'],
-    ['gridnode submit --cores 4 --require \'os == "linux"\' -- make -j4', 'a command'],
-    ['gridnode submit --fetch results job.sh', 'wait, and bring the results into ./results'],
+    ['gridnode submit job.sh', 'submit a script with the options in its directives'],
+    [
+      'gridnode submit --array 1-100 --in data --out "out/*" --budget 20 --wait job.sh',
+      'submit an array of 100 tasks and wait for it',
+    ],
+    ['gridnode submit --cores 4 --require \'os == "linux"\' -- make -j4', 'submit a command'],
+    [
+      'gridnode submit --fetch results job.sh',
+      'wait for the job and download its results into ./results',
+    ],
   ],
   notes:
-    'Exit codes: 0 submitted, or with --wait: the job is done. With --wait a failed job gives ' +
-    'the exit code of its first failed task, or 1. 2 wrong usage, 3 the node is not running, ' +
-    '130 Ctrl-C during --wait (the job goes on). A node that is restarted during --wait is ' +
-    'waited for, up to five minutes.',
+    'Exit codes: 0 the job was submitted or, with --wait, succeeded; 2 usage error; 3 the ' +
+    'daemon is not running; 130 interrupted during --wait (the job keeps running). With ' +
+    '--wait, a failed job returns the exit code of its first failed task, or 1. If the daemon ' +
+    'restarts during --wait, the command retries for up to five minutes.',
   run: runSubmit,
 }
 
 async function runSubmit(context: Context): Promise<number> {
   const { args, terminal, json } = context
-  const work = await readWorkOrSay(context)
+  const work = await readWorkOrFail(context)
   const { directives } = work
   const { merged, commandLine } = wholeOptions(context, directives)
   await checkExpressions(merged)
@@ -272,7 +283,7 @@ async function runSubmit(context: Context): Promise<number> {
   const line = liveLine(terminal.err, () => terminal.nowEpochMs())
   const from = commandLine.inputs ? terminal.cwd : work.scriptDirectory
   const inputs = (merged.inputs ?? []).map((input): PlacedInput => ({ ...input, from }))
-  // The program may come from the jobs before this one.
+  // The program may be an output of a job that this one depends on.
   const [program] = merged.dependencies || seenAt !== undefined ? [] : (args.rest ?? [])
   if (program !== undefined) await requireProgram(program, terminal.cwd, inputs)
   const snapshot = await takeSnapshot(inputs, line, (size) => checkSpoolLimit(context, size))
@@ -298,10 +309,12 @@ async function runSubmit(context: Context): Promise<number> {
     })
   if (dry) {
     if (args.flag('choose') || args.value('take') !== undefined) {
-      throw usageFailure('--dry-run asks no site; gridnode quote shows what a job would cost')
+      throw usageFailure(
+        "--dry-run does not contact any site; use 'gridnode quote' to estimate the cost",
+      )
     }
-    const nobody = { name: userName(terminal), publicKeyHex: '00'.repeat(32) }
-    const draft = describe(nobody, '00'.repeat(16))
+    const placeholderUser = { name: userName(terminal), publicKeyHex: '00'.repeat(32) }
+    const draft = describe(placeholderUser, '00'.repeat(16))
     const checked = await preflightIfRunning(context, draft, merged)
     await printNotes(context, checked?.notes ?? [])
     return dryRun(context, { ...(checked?.document ?? draft), ...constraints })
@@ -310,13 +323,13 @@ async function runSubmit(context: Context): Promise<number> {
   const publicKeyHex = toHex(user.signer.key.publicKey)
   const draft = describe({ name: user.name, publicKeyHex }, freshNonce())
   const { document, notes } = await preflight(context, draft, merged)
-  const asked = { document, wishes: constraints ?? {}, times: quotedTimes(merged) }
-  const choice = await choiceOf(context, asked)
+  const request = { document, wishes: constraints ?? {}, times: quotedTimes(merged) }
+  const choice = await choiceOf(context, request)
   const sentBytes = await uploadSnapshot(snapshot, context.client(), line)
   const { note, sid } = signJob(document, user.signer)
   const signed = choice ? { ...constraints, ...choice.change } : constraints
   const isSilent = json || args.flag('quiet')
-  const answer = await postJob(context, { note, sid, user, wishes: signed, isSilent })
+  const response = await postJob(context, { note, sid, user, wishes: signed, isSilent })
   // The summary shows the budget, a chosen plan replaces it, and postJob has its own note.
   const redundant = [
     ...(isSilent ? [] : ['budget_raised', 'no_notifications']),
@@ -326,25 +339,25 @@ async function runSubmit(context: Context): Promise<number> {
     context,
     notes.filter(({ code }) => !redundant.includes(code)),
   )
-  if (choice) await settleChoice(context, answer.job, { ...asked, choice })
+  if (choice) await settleChoice(context, response.job, { ...request, choice })
   const waits = args.flag('wait') || args.value('fetch') !== undefined
-  if (json) await terminal.out.write(waits ? '' : jsonText(answer))
-  else if (args.flag('quiet')) await terminal.out.write(`${answer.job}\n`)
+  if (json) await terminal.out.write(waits ? '' : jsonText(response))
+  else if (args.flag('quiet')) await terminal.out.write(`${response.job}\n`)
   else {
     const sizeBytes = sizeOf(snapshot.manifest)
     const sent = { files: snapshot.files, sizeBytes, bytes: sentBytes, choice }
-    await terminal.out.write(submittedText(context, answer, { ...document, ...signed }, sent))
+    await terminal.out.write(submittedText(context, response, { ...document, ...signed }, sent))
   }
   if (!waits) return exitCodes.done
   return watchJob(context, {
-    job: answer.job,
+    job: response.job,
     fetchInto: args.value('fetch'),
     announce: json,
     quiet: args.flag('quiet'),
   })
 }
 
-async function readWorkOrSay(context: Context): Promise<Work> {
+async function readWorkOrFail(context: Context): Promise<Work> {
   try {
     return await readWork(context)
   } catch (error) {
@@ -364,8 +377,8 @@ async function warnOfIgnored({ terminal }: Context, directives: Directives): Pro
 }
 
 /**
- * Warns about options behind the script, which go to the script as with sbatch. They are often
- * meant for `submit`, and nothing else would show it.
+ * Warns about options after the script name, which are passed to the script as with sbatch. They
+ * are often intended for `submit`, and the mistake would otherwise go unnoticed.
  */
 async function warnOfScriptOptions({ args, terminal }: Context): Promise<void> {
   const [script, ...scriptArgs] = args.words
@@ -374,10 +387,15 @@ async function warnOfScriptOptions({ args, terminal }: Context): Promise<void> {
     (word) => /^--./.test(word) && names.has(word.slice(2).split('=')[0]!),
   )
   if (own === undefined) return
-  await terminal.err.write(`note: ${own} goes to ${script}; options of submit stand before it\n`)
+  await terminal.err.write(
+    `note: ${own} is passed to ${script}; options for submit must precede the script\n`,
+  )
 }
 
-/** Warns about files that the script names and that will be missing at the host, or stay there. */
+/**
+ * Warns about files referenced by the script that will be missing at the host or not returned from
+ * it.
+ */
 async function warnOfPaths(
   { terminal, args }: Context,
   {
@@ -399,11 +417,12 @@ async function warnOfPaths(
     directory,
     env: terminal.env,
     staysHome: merged.place === 'home',
-    // The files may come from the jobs before this one.
+    // The files may be outputs of a job that this one depends on.
     isSent: (path) => merged.dependencies !== undefined || sent(relative(directory, path)),
   })
   if (work.directives.dialect && !merged.inputs && !merged.outputs && !merged.dependencies) {
-    const text = "note: no input files are sent; name them with --in, or see 'gridnode help compat'"
+    const text =
+      "note: no input files are sent; specify them with --in, or see 'gridnode help compat'"
     await terminal.err.write(`${text}\n`)
   }
   for (const text of warnings) {
@@ -438,19 +457,19 @@ function submittedText(
   if (startBy !== undefined) parts.push(`started by ${clockText(startBy, now)}`)
   if (deadline !== undefined) parts.push(`done by ${clockText(deadline, now)}`)
   if (document.late === 'finish') parts.push('or later')
-  const words = [document.name, ...parts].join(', ')
+  const summary = [document.name, ...parts].join(', ')
   const plan = choice
     ? `  ${document.sites.join(' + ')}, done by ` + `${clockText(now + choice.doneInMs, now)}\n`
     : ''
   return (
-    `job ${context.style.bold(job)} submitted: ${words}\n${plan}${inputs}` +
+    `job ${context.style.bold(job)} submitted: ${summary}\n${plan}${inputs}` +
     (allowance ? `  ${allowanceText(allowance, document.user)}\n` : '')
   )
 }
 
 /**
- * Prints the document and changes nothing. It does not even make the user's key, so the fields for
- * signing are left out.
+ * Prints the job document without side effects. The user key is not created, so the signing fields
+ * are omitted.
  */
 async function dryRun(context: Context, document: JobDocument): Promise<number> {
   const { script, key: _key, nonce: _nonce, ...rest } = document

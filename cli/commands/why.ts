@@ -1,5 +1,4 @@
-// `gridnode why`: shows each auction of a job, site by site: the bids, and the reasons of sites
-// that did not bid.
+// `gridnode why`: shows the auctions of a job, with each site's bid or its reason for not bidding.
 
 import type { WhyResponse, WhyRow } from '../../node/http/api/jobs.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
@@ -15,16 +14,21 @@ import { reasonText, verdictText } from '../jobs/why-text.ts'
 export const why: Command = {
   usage: ['[options] JOB'],
   about:
-    'Explains where a job runs and why there: the bids of each auction in the order of the ' +
-    "job's policy, the awards, and the reason of every site that did not bid.",
+    "Explains the placement of a job. For each auction, it shows the bids ranked by the job's " +
+    'policy, the awards, and the reason of each site that did not bid.',
   options: {
-    round: { kind: 'value', short: 'r', value: 'N', help: 'only this round (default: the last 3)' },
+    round: {
+      kind: 'value',
+      short: 'r',
+      value: 'N',
+      help: 'show only this round (default: the last 3)',
+    },
   },
   examples: [
-    ['gridnode why 3f2a', 'who bid, who refused, who won'],
-    ["gridnode why 3f2a --json | jq '.rounds[-1].rows'", 'the last round for a script'],
+    ['gridnode why 3f2a', 'show the bids, refusals and awards of a job'],
+    ["gridnode why 3f2a --json | jq '.rounds[-1].rows'", 'print the last round as JSON'],
   ],
-  notes: "'gridnode help reasons' has what each reason means.",
+  notes: "See 'gridnode help reasons' for the meaning of each reason.",
   run: runWhy,
 }
 
@@ -32,34 +36,37 @@ const roundsShown = 3
 
 async function runWhy(context: Context): Promise<number> {
   const { args, terminal, json } = context
-  const [word, ...more] = args.words
+  const [jobArg, ...more] = args.words
   if (more.length > 0) throw usageFailure(`expected one job, got ${args.words.length}`)
   const chosen = numberOption(args, 'round', {})
-  const answer = await (await homeOf(context, word)).why()
+  const response = await (await homeOf(context, jobArg)).why()
   const rounds =
-    chosen === undefined ? answer.rounds : answer.rounds.filter(({ round }) => round === chosen)
-  if (chosen !== undefined && rounds.length === 0 && answer.rounds.length > 0) {
-    const kept = answer.rounds.map(({ round }) => round).join(', ')
+    chosen === undefined ? response.rounds : response.rounds.filter(({ round }) => round === chosen)
+  if (chosen !== undefined && rounds.length === 0 && response.rounds.length > 0) {
+    const retained = response.rounds.map(({ round }) => round).join(', ')
     throw failure(
       'not_found',
-      `nothing is kept of a round ${chosen} of job ${answer.job}, only ` + `of ${kept}`,
+      `round ${chosen} of job ${response.job} not found; available rounds: ${retained}`,
     )
   }
-  const shown = { ...answer, rounds }
+  const shown = { ...response, rounds }
   await terminal.out.write(json ? jsonText(shown) : whyText(context, shown))
   return exitCodes.done
 }
 
-function whyText(context: Context, answer: WhyResponse): string {
+function whyText(context: Context, response: WhyResponse): string {
   const { style } = context
   const width = Math.min(context.terminal.out.columns(), 100)
-  const note = printable(inLocalTime(answer.note, context.terminal.nowEpochMs()))
-  const head = [...wrap(`job ${answer.job}: ${note}`, width), ...adviceLines(answer.wait, width)]
-  const parts = [`${head.join('\n')}\n${givenBackText(context, answer.givenBack)}`]
-  const hidden = Math.max(0, answer.rounds.length - roundsShown)
+  const note = printable(inLocalTime(response.note, context.terminal.nowEpochMs()))
+  const head = [
+    ...wrap(`job ${response.job}: ${note}`, width),
+    ...adviceLines(response.wait, width),
+  ]
+  const parts = [`${head.join('\n')}\n${givenBackText(context, response.givenBack)}`]
+  const hidden = Math.max(0, response.rounds.length - roundsShown)
   if (hidden > 0) parts.push(`${plural(hidden, 'earlier round')} not shown (--round N)\n`)
-  if (answer.rounds.length === 0) parts.push('there was no auction\n')
-  for (const round of answer.rounds.slice(-roundsShown)) {
+  if (response.rounds.length === 0) parts.push('no auction was held\n')
+  for (const round of response.rounds.slice(-roundsShown)) {
     const length =
       round.closedEpochMs === undefined
         ? 'still open'
@@ -87,7 +94,7 @@ function rowsText(context: Context, rows: readonly WhyRow[]): string {
     text += table(
       [
         { title: '#', align: 'right' },
-        { title: 'BID OF', shrinkTo: 10 },
+        { title: 'BIDDER', shrinkTo: 10 },
         { title: 'SLOTS', align: 'right' },
         { title: 'TASK PRICE', align: 'right' },
         { title: 'START', align: 'right' },
@@ -106,13 +113,13 @@ function rowsText(context: Context, rows: readonly WhyRow[]): string {
       layout,
     )
   }
-  for (const row of bids) text += leftOutText(context, row)
+  for (const row of bids) text += excludedText(context, row)
   for (const row of others) text += otherText(row, Math.min(layout.width, 100))
-  if (rows.length === 0) text += '  no offer of any site was known\n'
+  if (rows.length === 0) text += '  no offers were available\n'
   return text
 }
 
-/** [ANNOUNCE-15] */
+/** Summarizes by reason the sites that are not listed individually [ANNOUNCE-15]. */
 function unnamedText(context: Context, { unnamed = [] }: WhyResponse['rounds'][number]): string {
   if (unnamed.length === 0) return ''
   const width = Math.min(context.terminal.out.columns(), 100)
@@ -127,18 +134,18 @@ function startText(seconds: number | undefined): string {
   return seconds <= 0 ? 'now' : formatDuration(seconds)
 }
 
-/** A bid that the owner's wishes exclude. */
-function leftOutText({ terminal }: Context, { site, reason, detail }: WhyRow): string {
+/** Describes a bid that the job's constraints exclude. */
+function excludedText({ terminal }: Context, { site, reason, detail }: WhyRow): string {
   if (reason === undefined || detail === undefined) return ''
-  const words = inLocalTime(detail, terminal.nowEpochMs())
-  return listed(`${site}, ${reason.replaceAll('_', ' ')}: ${words}`, terminal.out.columns())
+  const message = inLocalTime(detail, terminal.nowEpochMs())
+  return listed(`${site}, ${reason.replaceAll('_', ' ')}: ${message}`, terminal.out.columns())
 }
 
 function otherText(row: WhyRow, width: number): string {
   return listed(`${row.site} ${verdictText(row)}${reasonText(row)}`, width)
 }
 
-function listed(words: string, columns: number): string {
-  const [first = '', ...more] = wrap(printable(words), Math.min(columns, 100) - 6)
+function listed(message: string, columns: number): string {
+  const [first = '', ...more] = wrap(printable(message), Math.min(columns, 100) - 6)
   return `${[`  - ${first}`, ...more.map((line) => `      ${line}`)].join('\n')}\n`
 }

@@ -1,9 +1,9 @@
-// `gridnode audit`: reads the ledger of another site through this site's node, and checks it as
-// `gridnode verify` checks exports. The node is not trusted either.
+// `gridnode audit`: reads another site's ledger through the local daemon and verifies it in the
+// same way as `gridnode verify`. The local daemon is not trusted either.
 //
-// The heads of the two logs are of different moments: this site's own is read first. Everything
-// that it had received from the other site by then must be in the other's log. What the other has
-// received from this site may be newer than our head, and proves nothing.
+// The two ledger heads are read at different times, the local one first. Every statement received
+// from the other site by then must be in that site's ledger. Statements that the other site
+// received from this one may be newer than the local head, so their absence is not an error.
 
 import type { NodeInfo, PeerRow } from '../../../node/http/api/jobs.ts'
 import type { LedgerNote, PairResponse, ReceiptResponse } from '../../../node/http/api/ledger.ts'
@@ -20,21 +20,22 @@ import { checkLogs } from './verify.ts'
 export const audit: Command = {
   usage: ['[options] SITE'],
   about:
-    "Reads SITE's ledger from its node, as it is now, and checks it like 'gridnode verify', " +
-    "together with this site's own: what the two said to each other must stand in both.",
+    "Downloads the current ledger of SITE and verifies it like 'gridnode verify', together " +
+    'with the local ledger. Every statement exchanged between the two sites must appear in ' +
+    'both ledgers.',
   options: {
-    alone: { kind: 'flag', help: "without this site's own ledger" },
+    alone: { kind: 'flag', help: 'do not compare with the local ledger' },
     light: {
       kind: 'flag',
-      help: 'only what the two have said to each other since they reconciled last',
+      help: 'check only statements exchanged since the last reconciliation',
     },
   },
   examples: [
-    ['gridnode audit b.example', "b.example's ledger, and ours against it"],
-    ['gridnode audit --alone b.example', 'by itself'],
-    ['gridnode audit --light b.example', 'what is new between the two, in a moment'],
+    ['gridnode audit b.example', 'verify the ledger of b.example against the local ledger'],
+    ['gridnode audit --alone b.example', 'verify only the ledger of b.example'],
+    ['gridnode audit --light b.example', 'quickly check recent statements between the two sites'],
   ],
-  notes: 'Exit codes: 0 all holds, 1 something does not hold, 2 the site shows no ledger.',
+  notes: 'Exit codes: 0 verification passed, 1 verification failed, 2 the site provides no ledger.',
   run: runAudit,
 }
 
@@ -43,7 +44,7 @@ const lightMsMax = 600_000
 async function runAudit(context: Context): Promise<number> {
   const { args } = context
   const [site, ...more] = args.words
-  if (site === undefined || more.length > 0) throw usageFailure('expected the name of one site')
+  if (site === undefined || more.length > 0) throw usageFailure('expected one site name')
   const client = context.client()
   const { site: own } = await client.get<NodeInfo>('/v1/info')
   const peers = await client.get<readonly PeerRow[]>('/v1/peers')
@@ -51,12 +52,12 @@ async function runAudit(context: Context): Promise<number> {
   if (!members.includes(site)) {
     throw failure(
       'not_found',
-      `'${site}' is no site of this federation; its sites are: ${members.join(', ')}`,
+      `site '${site}' is not a member of this federation; members: ${members.join(', ')}`,
     )
   }
   if (args.flag('light')) {
-    if (site === own) throw usageFailure('--light compares this site with another one')
-    return auditLightly(context, { own: own as SiteName, site: site as SiteName })
+    if (site === own) throw usageFailure('--light requires a site other than the local one')
+    return runLightAudit(context, { own: own as SiteName, site: site as SiteName })
   }
   const sites = args.flag('alone') || site === own ? [site] : [own, site]
   return checkLogs(
@@ -68,7 +69,7 @@ async function runAudit(context: Context): Promise<number> {
   )
 }
 
-async function auditLightly(
+async function runLightAudit(
   { client, terminal, json }: Context,
   { own, site }: { readonly own: SiteName; readonly site: SiteName },
 ): Promise<number> {
@@ -95,22 +96,22 @@ function lightText(report: LightReport): string {
   const { site, size, read, compared, underWay, receipts, linked, since, findings } = report
   const from =
     since === undefined
-      ? 'from the beginning: the two have never reconciled'
-      : `since the reconciliation at entry ${since} here`
+      ? 'since the first entry (never reconciled)'
+      : `since the reconciliation at local entry ${since}`
   const lines = [
     `${site}: ${report.verdict}, ${from}`,
-    `  ${plural(compared, 'statement')} in both logs, ${underWay} under way, ` +
+    `  ${plural(compared, 'statement')} in both ledgers, ${underWay} in transit, ` +
       `${plural(receipts, 'receipt')} compared`,
     `  ${read} of its ${plural(size, 'entry', 'entries')} read; its head ` +
       (linked
-        ? 'continues the one that this site has cosigned'
-        : 'was not compared: this site holds none of it'),
+        ? 'is consistent with the one that this site cosigned'
+        : 'was not compared: this site has not cosigned one'),
     ...findings.map((finding) => `  ${finding}`),
   ]
   return `${lines.join('\n')}\n`
 }
 
-/** A site's log. Each file is read when it is needed. */
+/** Returns the ledger files of a site, which are fetched on demand. */
 function siteFiles(client: Client, site: string, signal: AbortSignal): LogFiles {
   return {
     name: `${site} (live)`,

@@ -1,5 +1,5 @@
-// `gridnode balance`: what this site owes and is owed, agreed or not. With the ledgers of several
-// sites also circles of debts that they could settle together.
+// `gridnode balance`: shows the amounts that this site owes and is owed. Given the ledgers of
+// several sites, it can also find cycles of debt that they could net.
 
 import {
   chargedToAuthority,
@@ -28,24 +28,26 @@ import { plural, table } from '../../base/output.ts'
 export const balance: Command = {
   usage: ['[options] [SITE]', '[options] --from DIR... [SITE]', '--netting --from DIR...'],
   about:
-    'What this site is owed and owes: agreed, claimed, disputed and settled, for each other site ' +
-    'and in all. From the log of the local node, or from exported ledgers, which are verified ' +
-    'first. With --netting: circles of debts among the sites whose ledgers were given, and the ' +
-    'statements by which they could be settled; a proposal, nothing is signed.',
+    'Shows the agreed, claimed, disputed and settled amounts between this site and each other ' +
+    "site, with totals. The data comes from the local daemon's ledger or from exported " +
+    'ledgers, which are verified first. With --netting, it finds cycles of debt among the ' +
+    'sites whose ledgers are given and proposes the statements that would settle them. Nothing ' +
+    'is signed.',
   options: {
-    from: { kind: 'list', value: 'DIR', help: 'exported ledgers, or a directory of them' },
-    as: { kind: 'value', value: 'SITE', help: 'whose balance, when several ledgers are given' },
-    netting: { kind: 'flag', help: 'propose what several sites could settle together' },
+    from: { kind: 'list', value: 'DIR', help: 'an exported ledger, or a directory of them' },
+    as: { kind: 'value', value: 'SITE', help: 'site to report on, if several ledgers are given' },
+    netting: { kind: 'flag', help: 'propose settlements that cancel cycles of debt' },
     billing: billingOption,
   },
   examples: [
-    ['gridnode balance', 'with everybody'],
-    ['gridnode balance b.example', 'with one site'],
-    ['gridnode balance --netting --from ledgers', 'circles of debts in exported ledgers'],
+    ['gridnode balance', 'show the balances with all sites'],
+    ['gridnode balance b.example', 'show the balance with one site'],
+    ['gridnode balance --netting --from ledgers', 'find cycles of debt in exported ledgers'],
   ],
   notes:
-    'A positive amount is owed to this site, a negative one by it. Payments cover the ' +
-    "oldest charges first. A month's charges are due billing.payment_term after its end.",
+    'A positive amount is owed to this site; a negative amount is owed by it. Payments are ' +
+    'applied to the oldest charges first. The charges of a month are due billing.payment_term ' +
+    'after the end of that month.',
   run: runBalance,
 }
 
@@ -54,32 +56,32 @@ async function runBalance(context: Context): Promise<number> {
   const directories = args.list('from')
   const isNetting = args.flag('netting')
   if (isNetting && directories.length === 0) {
-    throw usageFailure('--netting needs the ledgers of the sites: --netting --from DIR...')
+    throw usageFailure('--netting requires the ledgers of the sites: --netting --from DIR...')
   }
-  const word = isNetting ? undefined : args.words[0]
+  const siteArg = isNetting ? undefined : args.words[0]
   const more = isNetting ? args.words : args.words.slice(1)
   if (more.length > 0 && directories.length === 0) {
     throw usageFailure(`expected one site, got ${args.words.join(' ')}`)
   }
-  const other = word === undefined ? undefined : siteArgument(word)
-  const books = await openBooks(context, [...directories, ...more])
+  const other = siteArg === undefined ? undefined : siteArgument(siteArg)
+  const sources = await openBooks(context, [...directories, ...more])
   if (isNetting) {
-    const debts = await debtsIn(context, books)
+    const debts = await debtsIn(context, sources)
     const netting = findNetting(debts)
     await terminal.out.write(json ? plainJson(netting) : nettingText(context, netting, debts))
     return exitCodes.done
   }
-  const book = chooseBook(books, { as: args.value('as'), other })
-  const ages = openDebtAges(book.site)
-  const [granted, grantedAges] = [openAllocationBalances(), openDebtAges(book.site)]
-  const { history, members } = await walkBook(context, book, (event, known) => {
+  const ledger = chooseBook(sources, { as: args.value('as'), other })
+  const ages = openDebtAges(ledger.site)
+  const [granted, grantedAges] = [openAllocationBalances(), openDebtAges(ledger.site)]
+  const { history, members } = await walkBook(context, ledger, (event, known) => {
     ages.take(event)
     const charged = chargedToAuthority(event, known)
     if (charged) for (const sums of [granted, grantedAges]) sums.take(charged)
   })
-  if (other !== undefined) expectMember(other, members, book)
-  const terms = await invoiceTerms(context, books)
-  const rows = balancesOf(book.site, history.sums())
+  if (other !== undefined) expectMember(other, members, ledger)
+  const terms = await invoiceTerms(context, sources)
+  const rows = balancesOf(ledger.site, history.sums())
     .filter(({ site }) => other === undefined || site === other)
     .map((row) => ({ ...row, debt: ages.of(row, terms, terminal.nowEpochMs()) }))
   const allocations = granted
@@ -89,20 +91,20 @@ async function runBalance(context: Context): Promise<number> {
   const parts = [
     rows.length === 0 && allocations.length > 0
       ? ''
-      : balanceText(context, book.site, rows) + debtAgeText(context, rows),
+      : balanceText(context, ledger.site, rows) + debtAgeText(context, rows),
     allocationText(context, allocations) + debtAgeText(context, allocations),
   ]
   await terminal.out.write(
     json
-      ? plainJson({ site: book.site, balances: rows, total: totalOf(rows), allocations })
+      ? plainJson({ site: ledger.site, balances: rows, total: totalOf(rows), allocations })
       : parts.filter(Boolean).join('\n'),
   )
   return exitCodes.done
 }
 
-/** Signed amounts. Positive ones are owed to us. */
+/** Signed amounts. A positive amount is owed to this site. */
 interface Amounts {
-  /** Accepted and not settled. */
+  /** Accepted but not settled. */
   readonly agreed: bigint
   readonly claimed: bigint
   readonly disputed: bigint
@@ -117,14 +119,14 @@ interface Balance {
   readonly owedByUs: Amounts
 }
 
-const nothing: Amounts = { agreed: 0n, claimed: 0n, disputed: 0n, settled: 0n }
+const zeroAmounts: Amounts = { agreed: 0n, claimed: 0n, disputed: 0n, settled: 0n }
 
 function balancesOf(us: SiteName, sums: readonly PairSums[]): Balance[] {
   const rows = new Map<SiteName, { owedToUs: Amounts; owedByUs: Amounts }>()
   for (const { creditor, debtor, accepted, settled, claimed, disputed } of sums) {
     if (creditor === debtor) continue
     const site = creditor === us ? debtor : creditor
-    const row = rows.get(site) ?? { owedToUs: nothing, owedByUs: nothing }
+    const row = rows.get(site) ?? { owedToUs: zeroAmounts, owedByUs: zeroAmounts }
     const amounts = { agreed: accepted - settled, claimed, disputed, settled }
     rows.set(site, creditor === us ? { ...row, owedToUs: amounts } : { ...row, owedByUs: amounts })
   }
@@ -146,19 +148,19 @@ function totalOf(rows: readonly Balance[]): Omit<Balance, 'site'> {
       owedToUs: add(sum.owedToUs, row.owedToUs),
       owedByUs: add(sum.owedByUs, row.owedByUs),
     }),
-    { net: 0n, owedToUs: nothing, owedByUs: nothing },
+    { net: 0n, owedToUs: zeroAmounts, owedByUs: zeroAmounts },
   )
 }
 
 function balanceText(context: Context, us: SiteName, rows: readonly Balance[]): string {
   const { style, terminal } = context
-  if (rows.length === 0) return `${us} owes nobody and is owed by nobody.\n`
+  if (rows.length === 0) return `${us} has no balances with other sites.\n`
   const cells = (name: string, row: Omit<Balance, 'site'>): string[][] => [
     [name, 'owed to us', ...amountCells(row.owedToUs), amountText(row.net)],
     ['', 'owed by us', ...amountCells(row.owedByUs), ''],
   ]
   const all = rows.flatMap((row) => cells(row.site, row))
-  if (rows.length > 1) all.push(...cells('in all', totalOf(rows)))
+  if (rows.length > 1) all.push(...cells('total', totalOf(rows)))
   return (
     table(
       [
@@ -172,7 +174,7 @@ function balanceText(context: Context, us: SiteName, rows: readonly Balance[]): 
       ],
       all,
       { width: terminal.out.columns(), style },
-    ) + '\nagreed is accepted and not settled; a positive balance is owed to this site\n'
+    ) + '\nagreed: accepted but not settled; a positive balance is owed to this site\n'
   )
 }
 
@@ -181,15 +183,15 @@ function amountCells({ agreed, claimed, disputed, settled }: Amounts): string[] 
 }
 
 /**
- * The net debts of pairs whose two ledgers were both given, because both must sign. If the ledgers
- * differ, the smaller amount counts, so that statements on their way are left out.
+ * Returns the net debt of each pair whose ledgers are both available, because both sites must sign.
+ * If the ledgers differ, the smaller amount is used, which excludes statements in transit.
  */
-async function debtsIn(context: Context, { books }: Books): Promise<Debt[]> {
+async function debtsIn(context: Context, { books: sources }: Books): Promise<Debt[]> {
   const nets = new Map<SiteName, ReadonlyMap<SiteName, bigint>>()
-  for (const book of books) {
-    const { history } = await walkBook(context, book, () => undefined)
-    const rows = balancesOf(book.site, history.sums())
-    nets.set(book.site, new Map(rows.map(({ site, net }) => [site, net])))
+  for (const ledger of sources) {
+    const { history } = await walkBook(context, ledger, () => undefined)
+    const rows = balancesOf(ledger.site, history.sums())
+    nets.set(ledger.site, new Map(rows.map(({ site, net }) => [site, net])))
   }
   return [...nets].flatMap(([debtor, owed]) =>
     [...owed].flatMap(([creditor, net]): Debt[] => {
@@ -204,7 +206,7 @@ async function debtsIn(context: Context, { books }: Books): Promise<Debt[]> {
 function nettingText(context: Context, netting: Netting, debts: readonly Debt[]): string {
   const { style } = context
   if (netting.circles.length === 0) {
-    return `no circle among ${plural(debts.length, 'debt')}: nothing to settle together\n`
+    return `no cycle among ${plural(debts.length, 'debt')}: nothing to net\n`
   }
   const parts = netting.circles.map(
     ({ sites, amount, reference, settlements }) =>
@@ -218,11 +220,12 @@ function nettingText(context: Context, netting: Netting, debts: readonly Debt[])
         .join(''),
   )
   const caution =
-    'A proposal: nothing is signed. Each pair is settled by itself, so agree among ' +
-    'all sites of a circle before the first of them signs; then no balance in all changes.'
+    'This is a proposal; nothing has been signed. Each pair settles separately, so all sites ' +
+    "in a cycle should agree before the first one signs. Once all have signed, each site's " +
+    'total balance is unchanged.'
   return (
-    `${parts.join('\n')}\n${plural(netting.circles.length, 'circle')}, ` +
-    `${amountText(netting.cleared)} cr of ${plural(debts.length, 'debt')} would go\n` +
+    `${parts.join('\n')}\n${plural(netting.circles.length, 'cycle')} would clear ` +
+    `${amountText(netting.cleared)} cr of ${plural(debts.length, 'debt')}\n` +
     `${wrap(caution, 80).join('\n')}\n`
   )
 }

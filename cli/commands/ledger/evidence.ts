@@ -1,5 +1,5 @@
-// `gridnode evidence`: lists proofs that a site has lied, as the node keeps them. Without a node it
-// checks whether a document is such a proof, by the keys in exported ledgers.
+// `gridnode evidence`: lists the daemon's stored evidence that a site has misbehaved. `check`
+// verifies an evidence document offline, using the keys in exported ledgers.
 
 import { open, writeFile } from 'node:fs/promises'
 import { resolve } from 'node:path'
@@ -19,46 +19,54 @@ import { findLogs } from '../../verify/log-files.ts'
 export const evidence: Command = {
   usage: ['[options] [SITE|ID]', 'check FILE --ledger DIR...'],
   about:
-    'Proofs that a site lied: what its own signatures make impossible together. The node finds ' +
-    'them or hears of them, checks each for itself and gives the site no new credit; debts stay. ' +
-    'check: whether a document proves a lie, by the keys in exported ledgers, without a node.',
+    'Lists evidence that a site has misbehaved, in the form of contradictory statements signed ' +
+    'by that site. The daemon detects such evidence or receives it from peers, verifies it ' +
+    "independently, and grants the site no new credit. Existing debts remain. 'check' verifies " +
+    'an evidence document offline, using the keys in exported ledgers.',
   options: {
-    export: { kind: 'value', value: 'FILE', help: 'write the one document into FILE' },
-    ledger: { kind: 'list', value: 'DIR', help: 'check: exported ledgers, or a directory of them' },
+    export: { kind: 'value', value: 'FILE', help: 'write the selected document to FILE' },
+    ledger: {
+      kind: 'list',
+      value: 'DIR',
+      help: 'check: an exported ledger, or a directory of them',
+    },
   },
   examples: [
-    ['gridnode evidence', 'what is known'],
-    ['gridnode evidence b.example --export lie.json', 'for an auditor'],
-    ['gridnode evidence check lie.json --ledger ledgers', 'is it one?'],
-    ['gridnode ledger credit b.example 100', 'give it credit again'],
+    ['gridnode evidence', 'list all known evidence'],
+    ['gridnode evidence b.example --export evidence.json', 'export a document for an auditor'],
+    ['gridnode evidence check evidence.json --ledger ledgers', 'verify a document offline'],
+    ['gridnode ledger credit b.example 100', 'grant the site credit again'],
   ],
-  notes: 'Exit codes of check: 0 it proves a lie, 1 it proves nothing.',
+  notes: 'Exit codes of check: 0 the evidence is valid, 1 it is not.',
   run: runEvidence,
 }
 
 async function runEvidence(context: Context): Promise<number> {
   const { args } = context
-  const [word, ...more] = args.words
-  if (word === 'check') return check(context, more)
+  const [arg, ...more] = args.words
+  if (arg === 'check') return check(context, more)
   if (more.length > 0) throw usageFailure(`expected one site or id, got ${args.words.join(' ')}`)
   if (args.list('ledger').length > 0) {
-    throw usageFailure('--ledger belongs to: gridnode evidence check FILE --ledger DIR...')
+    throw usageFailure('--ledger is valid only with: gridnode evidence check FILE --ledger DIR...')
   }
-  return list(context, word)
+  return list(context, arg)
 }
 
-async function list(context: Context, word: string | undefined): Promise<number> {
+async function list(context: Context, arg: string | undefined): Promise<number> {
   const { args, terminal, json } = context
   const all = await context.client().get<readonly EvidenceRow[]>('/v1/evidence')
   const rows =
-    word === undefined
+    arg === undefined
       ? all
       : all.filter(
           ({ id, accused }) =>
-            accused === word || (/^[0-9a-f]{4,64}$/.test(word) && id.startsWith(word)),
+            accused === arg || (/^[0-9a-f]{4,64}$/.test(arg) && id.startsWith(arg)),
         )
-  if (word !== undefined && rows.length === 0) {
-    throw failure('not_found', `no evidence of '${word}' is known here; see gridnode evidence`)
+  if (arg !== undefined && rows.length === 0) {
+    throw failure(
+      'not_found',
+      `no evidence found for '${arg}'; run 'gridnode evidence' to list all of it`,
+    )
   }
   const file = args.value('export')
   if (file !== undefined) return exportDocument(context, rows, file)
@@ -68,7 +76,7 @@ async function list(context: Context, word: string | undefined): Promise<number>
 
 function rowsText(context: Context, rows: readonly EvidenceRow[]): string {
   const { style, terminal } = context
-  if (rows.length === 0) return 'no evidence against anybody\n'
+  if (rows.length === 0) return 'no evidence against any site\n'
   const width = Math.min(terminal.out.columns(), 100)
   const head = table(
     [
@@ -104,30 +112,32 @@ async function exportDocument(
 ): Promise<number> {
   const [row, second] = rows
   if (!row || second) {
-    throw usageFailure(`--export writes one document; ${rows.length} match, name one by its id`)
+    throw usageFailure(
+      `--export requires exactly one document, but ${rows.length} match; specify an id`,
+    )
   }
-  const answer = await client().get<EvidenceDocument>(`/v1/evidence/${row.id}`)
+  const response = await client().get<EvidenceDocument>(`/v1/evidence/${row.id}`)
   const path = resolve(terminal.cwd, file)
-  await writeFile(path, answer.document, { flag: 'wx' }).catch((error: unknown) => {
-    throw failure('conflict', `${path} cannot be written (${messageOf(error)}); choose another`)
+  await writeFile(path, response.document, { flag: 'wx' }).catch((error: unknown) => {
+    throw failure('conflict', `cannot write ${path}: ${messageOf(error)}; choose another file name`)
   })
   await terminal.out.write(
     json
       ? jsonText({ id: row.id, file: path })
-      : `${path}\ncheck it with: gridnode evidence check ${shellWord(file)} --ledger DIR\n`,
+      : `${path}\nverify it with: gridnode evidence check ${shellWord(file)} --ledger DIR\n`,
   )
   return exitCodes.done
 }
 
-async function check(context: Context, words: readonly string[]): Promise<number> {
+async function check(context: Context, positionals: readonly string[]): Promise<number> {
   const { args, terminal, json } = context
   const directories = args.list('ledger')
-  const [file, ...more] = words
+  const [file, ...more] = positionals
   if (file === undefined || more.length > 0 || directories.length === 0) {
     throw usageFailure('expected: gridnode evidence check FILE --ledger DIR...')
   }
   const document = await readDocument(resolve(terminal.cwd, file))
-  const inputs = await findLogs(directories.map((word) => resolve(terminal.cwd, word)))
+  const inputs = await findLogs(directories.map((arg) => resolve(terminal.cwd, arg)))
   const stop = new AbortController()
   const undo = terminal.onInterrupt(() => stop.abort(new Error('interrupted')))
   try {
@@ -137,10 +147,11 @@ async function check(context: Context, words: readonly string[]): Promise<number
       const { reason, detail } = checked.refusal
       throw failure(
         reason,
-        `${file} proves nothing by the ledgers of ${keys.sites.join(', ')}: ` + detail,
+        `${file} is not valid evidence according to the ledgers of ${keys.sites.join(', ')}: ` +
+          detail,
       )
     }
-    await terminal.out.write(json ? jsonText(checked.value) : lieText(context, checked.value))
+    await terminal.out.write(json ? jsonText(checked.value) : proofText(context, checked.value))
     return exitCodes.done
   } catch (error) {
     if (stop.signal.aborted) return exitCodes.interrupted
@@ -151,17 +162,17 @@ async function check(context: Context, words: readonly string[]): Promise<number
   }
 }
 
-function lieText({ style }: Context, lie: ProvenLie): string {
+function proofText({ style }: Context, proof: ProvenLie): string {
   return (
-    `${style.bold(lie.accused)} lied in epoch ${lie.epoch}: it ${printable(lie.what)}\n` +
-    `  proof ${lie.kind}, document ${lie.doc}\n`
+    `${style.bold(proof.accused)} misbehaved in epoch ${proof.epoch}: it ${printable(proof.what)}\n  ` +
+    `proof ${proof.kind}, document ${proof.doc}\n`
   )
 }
 
-/** The document's own bytes, without a last newline. */
+/** Reads a document and removes its trailing newline. */
 async function readDocument(path: string): Promise<string> {
   const handle = await open(path).catch((error: unknown) => {
-    throw failure('not_found', `${path} cannot be read (${messageOf(error)})`)
+    throw failure('not_found', `cannot read ${path}: ${messageOf(error)}`)
   })
   try {
     const bytes = Buffer.alloc(evidenceBytesMax + 2)

@@ -1,5 +1,5 @@
-// `gridnode invoice`: lists what two sites have accepted and settled in a period, with the
-// statements.
+// `gridnode invoice`: lists the amounts that two sites accepted and settled in a period, with the
+// corresponding statements.
 
 import { chargedToAuthority } from '../../../protocol/accounting/allocation-account.ts'
 import {
@@ -27,42 +27,43 @@ import { exitCodes, failure, usageFailure } from '../../base/failure.ts'
 export const invoice: Command = {
   usage: ['[options] SITE', '[options] SITE --from DIR...'],
   about:
-    'The account between SITE and this site over a period: each amount that was accepted, with ' +
-    'the usage it is for, what was settled, and the balance before and after. From the log of ' +
-    'the local node, or from exported ledgers, which are verified first.',
+    'Prints the statement of account between SITE and this site for a period: each accepted ' +
+    'amount with its usage, the settlements, and the opening and closing balances. The data ' +
+    "comes from the local daemon's ledger or from exported ledgers, which are verified first.",
   options: {
     period: {
       kind: 'value',
       short: 'p',
       value: 'PERIOD',
-      help: 'a month (2026-03) or days (2026-03-01..2026-03-14), UTC; default: everything',
+      help: 'a month (2026-03) or date range (2026-03-01..2026-03-14) in UTC (default: all)',
     },
     format: {
       kind: 'value',
       short: 'f',
       value: 'FORMAT',
       help:
-        'text, json, csv, html (to print), ur (OGF Usage Records 2.0) or apel (EMI CAR, ' +
-        'for APEL); default text',
+        'text (default), json, csv, html (printable), ur (OGF Usage Records 2.0) or apel (EMI ' +
+        'CAR, for APEL)',
     },
-    from: { kind: 'list', value: 'DIR', help: 'exported ledgers, or a directory of them' },
-    as: { kind: 'value', value: 'SITE', help: 'whose account, when several ledgers are given' },
+    from: { kind: 'list', value: 'DIR', help: 'an exported ledger, or a directory of them' },
+    as: { kind: 'value', value: 'SITE', help: 'site to report on, if several ledgers are given' },
     billing: billingOption,
     allocations: {
       kind: 'flag',
-      help: "the work that this site did on SITE's allocations and shared projects",
+      help: "invoice the work charged to SITE's allocations and shared projects",
     },
   },
   examples: [
-    ['gridnode invoice b.example --period 2026-03', 'March, as text'],
-    ['gridnode invoice b.example -p 2026-03 -f html > march.html', 'a page to print'],
-    ['gridnode invoice a.example -p 2026-03 --allocations', 'to the authority of a project'],
-    ['gridnode invoice b.example --from a-ledger', 'from an export, without a node'],
+    ['gridnode invoice b.example --period 2026-03', 'print the invoice for March'],
+    ['gridnode invoice b.example -p 2026-03 -f html > march.html', 'create a printable invoice'],
+    ['gridnode invoice a.example -p 2026-03 --allocations', 'invoice the authority of a project'],
+    ['gridnode invoice b.example --from a-ledger', 'read an exported ledger, without the daemon'],
   ],
   notes:
-    'A statement belongs to the period that holds the time its author gave it. With --period the ' +
-    'document is an invoice: it has a number, a due date, and the addresses and currency of ' +
-    '[billing]. With ur and apel there is one record for each final usage, accepted or not.',
+    "A statement is assigned to a period by its author's timestamp. With --period, the " +
+    'document is an invoice, with a number, a due date, and the addresses and currency from ' +
+    '[billing]. The ur and apel formats contain one record per final usage statement, whether ' +
+    'or not it was accepted.',
   run: runInvoice,
 }
 
@@ -79,33 +80,35 @@ async function runInvoice(context: Context): Promise<number> {
   if (more.length > 0 && directories.length === 0) {
     throw usageFailure(`expected one site, got ${args.words.join(' ')}`)
   }
-  const books = await openBooks(context, [...directories, ...more])
-  const book = chooseBook(books, { as: args.value('as'), other: them })
-  if (book.site === them) {
-    throw usageFailure(`${them} has no account with itself; expected another site`)
+  const sources = await openBooks(context, [...directories, ...more])
+  const ledger = chooseBook(sources, { as: args.value('as'), other: them })
+  if (ledger.site === them) {
+    throw usageFailure(`${them} cannot invoice itself; specify another site`)
   }
   const account = args.flag('allocations') ? ('allocations' as const) : undefined
-  const writer = openInvoice({ us: book.site, them, period, ...(account && { account }) })
+  const writer = openInvoice({ us: ledger.site, them, period, ...(account && { account }) })
   let hasAllocationWork = false
-  const { history, members } = await walkBook(context, book, (event, known) => {
+  const { history, members } = await walkBook(context, ledger, (event, known) => {
     const charged = chargedToAuthority(event, known)
     hasAllocationWork ||= charged?.kind === 'accepted' && charged.hold.home === them
     const taken = account ? charged : event
     if (taken) writer.take(taken)
   })
-  expectMember(them, members, book)
+  expectMember(them, members, ledger)
   const written = writer.result(history)
   if (!written.ok) {
     throw failure(
       'too_many_lines',
-      `more than ${written.refusal.max} items in this period; choose a shorter one`,
+      `this period has more than ${written.refusal.max} items; specify a shorter period`,
     )
   }
   const isInvoice = args.value('period') !== undefined && format !== 'ur' && format !== 'apel'
   const head = isInvoice
-    ? invoiceHead(written.value, await invoiceTerms(context, books), terminal.nowEpochMs())
+    ? invoiceHead(written.value, await invoiceTerms(context, sources), terminal.nowEpochMs())
     : undefined
-  await terminal.out.write(documentOf(context, { format, book, period, head }, written.value))
+  await terminal.out.write(
+    documentOf(context, { format, book: ledger, period, head }, written.value),
+  )
   if (hasAllocationWork && !account) {
     await terminal.err.write(
       `work on allocations of ${them} is invoiced separately: add ` + '--allocations\n',
@@ -121,7 +124,7 @@ function formatOf({ args, json }: Context): Format {
     throw usageFailure(`--format: expected ${formats.join(', ')}, got '${named}'`)
   }
   if (json && format !== 'json') {
-    throw usageFailure(`--json and --format ${named} exclude each other`)
+    throw usageFailure(`--json and --format ${named} are mutually exclusive`)
   }
   return format
 }
@@ -130,7 +133,7 @@ function documentOf(
   { terminal, style }: Context,
   {
     format,
-    book,
+    book: ledger,
     period,
     head,
   }: {
@@ -153,8 +156,8 @@ function documentOf(
         found,
         period,
         {
-          book: book.name,
-          entries: book.entries,
+          book: ledger.name,
+          entries: ledger.entries,
           madeEpochMs: terminal.nowEpochMs(),
         },
         head,

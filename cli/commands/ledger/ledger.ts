@@ -1,5 +1,5 @@
-// `gridnode ledger`: shows balances and entries, exports the ledger for auditors, and gives credit
-// to other sites.
+// `gridnode ledger`: shows balances and entries, exports the ledger for auditors, and sets the
+// credit limits of other sites.
 
 import { resolve } from 'node:path'
 import type {
@@ -19,6 +19,26 @@ import { recoverLedger, rootKeyOption, rotateKeys } from './repair.ts'
 import { digest, documents, prune, snapshot } from './retention.ts'
 import { requestStatement, statementOptions, statementUsage, statementVerbs } from './statements.ts'
 
+const ledgerNotes = [
+  "'entries' lists the signed statements in ledger order. 'export' writes the ledger to DIR " +
+    "for 'gridnode verify'; DIR must be new or contain an older export. 'credit' issues a signed " +
+    'statement that sets how much SITE may owe this site.',
+  "'receipt' prints the proof that a statement of this site is in the recipient's ledger, and " +
+    "'receipt check' verifies such a proof offline. 'digest' lists the local tasks of one day, or " +
+    "with --json prints them as documents. 'documents' prints the locally stored private " +
+    "documents of a job, for 'gridnode verify --documents'.",
+  "'snapshot' records the current accounting state in the ledger. 'prune' deletes the oldest " +
+    'entries.',
+  "'recover' and 'rotate' require the root key, and the daemon must be stopped. 'recover' " +
+    'starts a new epoch after the database was restored from a backup or lost: unfinished jobs ' +
+    "are terminated, and missing entries are retrieved from the peers. 'rotate' replaces the " +
+    'statement and witness keys after a compromise.',
+  "'open' lists the items that await a decision by either site, with the commands that resolve " +
+    'them. HOLD is a prefix of the statement id of a credit hold, or of a tranche id.',
+  "'accept' accepts a claim, 'dispute' contests it, and 'resolve' ends a dispute. 'forgive' " +
+    "writes off a claim or a balance. 'rule' prints an arbiter's signed ruling. 'settle' records " +
+    "an external payment. 'close' closes the open items with a site that has left.",
+].join('\n\n')
 export const ledger: Command = {
   usage: [
     '[options]',
@@ -36,116 +56,121 @@ export const ledger: Command = {
     ...statementUsage,
   ],
   about:
-    'Without a word: what this site and each other owe and hold. entries: the signed statements ' +
-    'in the order of the log. export: writes the log into DIR, which is new or holds an older ' +
-    "export, for 'gridnode verify'. credit: how much SITE may owe this site; a promise that is " +
-    'signed. receipt: the proof that a statement of this site stands in the log of the other; ' +
-    "check: whether it holds, without a node. digest: a day's local work, with --json as " +
-    "documents. documents: a job's private documents, as far as they are here, for 'gridnode " +
-    "verify --documents'. snapshot: says the state of the books. prune: drops the first entries. " +
-    'recover and rotate need the root key and a node that does not run. recover: begins a ' +
-    'new epoch after the database was put back from a backup or lost; open jobs are ended, what ' +
-    'the ledger lacks comes back from the peers. rotate: new statement and witness keys, after a ' +
-    'theft. open: what waits for a word on either side, and the commands for it; HOLD is the ' +
-    'beginning of its sid, or a tranche.',
+    'Without a subcommand, shows the balance, credit holds and claims between this site and ' +
+    'each other site. The subcommands inspect, export and maintain the ledger, and issue ' +
+    'statements manually.',
   options: {
     from: {
       kind: 'value',
       value: 'N|DIR',
       help:
-        'entries: from this index (default: the last ones); recover: an exported ledger, of ' +
-        'this site or of a peer, when there is no database any more',
+        'entries: first index (default: the latest entries); recover: an exported ledger of ' +
+        'this site or a peer, if the database is lost',
     },
-    limit: { kind: 'value', short: 'n', value: 'N', help: 'entries: at most N (default 20)' },
-    out: { kind: 'value', value: 'FILE', help: 'receipt, documents: write into FILE' },
+    limit: { kind: 'value', short: 'n', value: 'N', help: 'entries: maximum number (default: 20)' },
+    out: { kind: 'value', value: 'FILE', help: 'receipt, documents: write to FILE' },
     ledger: {
       kind: 'list',
       value: 'DIR',
-      help: 'receipt check: exported ledgers that have the keys',
+      help: 'receipt check: exported ledgers that contain the keys',
     },
-    below: { kind: 'value', value: 'INDEX', help: 'prune: the first entry that is to stay' },
-    mirror: { kind: 'list', value: 'DIR', help: 'prune: an export that has the entries (twice)' },
+    below: { kind: 'value', value: 'INDEX', help: 'prune: index of the first entry to retain' },
+    mirror: {
+      kind: 'list',
+      value: 'DIR',
+      help: 'prune: an export that contains the entries (two are required)',
+    },
     retention: {
       kind: 'value',
       value: 'TIME',
-      help: "prune: nothing younger (default: the config's)",
+      help: 'prune: minimum age of pruned entries (default: from the configuration)',
     },
     'root-key': { ...rootKeyOption, help: `recover, rotate: ${rootKeyOption.help}` },
-    full: { kind: 'flag', help: 'entries: with all they say' },
+    full: { kind: 'flag', help: 'entries: show all fields' },
     ...statementOptions,
   },
   examples: [
-    ['gridnode ledger', 'balances'],
-    ['gridnode ledger entries --limit 5 --full', 'the last five statements'],
-    ['gridnode ledger export /tmp/a-ledger', 'for an auditor; then gridnode verify /tmp/a-ledger'],
-    ['gridnode ledger credit b.example 100', 'b.example may owe us up to 100 credits'],
-    ['gridnode ledger credit b.example default', 'the config decides its limit again'],
-    ['gridnode ledger receipt 41 --out hold.proof', 'to show to an arbiter, say'],
-    ['gridnode ledger receipt check hold.proof --ledger ledgers', 'does it hold?'],
-    ['gridnode ledger open', 'claims, disputes and payments that wait for a word, and what to do'],
-    ['gridnode ledger settle b.example 20 --paid-by us --reference "bank 17"', 'we have paid 20'],
-    ['gridnode ledger recover', 'after db/ was put back from a backup'],
-    ['gridnode ledger recover --from /backup/a-ledger', 'after db/ was lost'],
+    ['gridnode ledger', 'show the balances'],
+    ['gridnode ledger entries --limit 5 --full', 'show the last five statements'],
+    [
+      'gridnode ledger export /tmp/a-ledger',
+      'export for an auditor, who runs gridnode verify /tmp/a-ledger',
+    ],
+    ['gridnode ledger credit b.example 100', 'allow b.example to owe this site up to 100 credits'],
+    ['gridnode ledger credit b.example default', 'revert to the configured credit limit'],
+    ['gridnode ledger receipt 41 --out hold.proof', 'save a receipt, for example for an arbiter'],
+    ['gridnode ledger receipt check hold.proof --ledger ledgers', 'verify a receipt offline'],
+    ['gridnode ledger open', 'list pending claims, disputes and payments, with suggested commands'],
+    [
+      'gridnode ledger settle b.example 20 --paid-by us --reference "bank 17"',
+      'record a payment of 20 credits to b.example',
+    ],
+    ['gridnode ledger recover', 'recover after db/ was restored from a backup'],
+    ['gridnode ledger recover --from /backup/a-ledger', 'recover after db/ was lost'],
   ],
+  notes: ledgerNotes,
   run: runLedger,
 }
 
 async function runLedger(context: Context): Promise<number> {
-  const [verb, ...words] = context.args.words
-  const isStatement = verb !== undefined && Object.hasOwn(statementVerbs, verb)
-  if (isStatement) return statementVerbs[verb]!(context, words)
-  switch (verb) {
+  const [action, ...positionals] = context.args.words
+  const isStatement = action !== undefined && Object.hasOwn(statementVerbs, action)
+  if (isStatement) return statementVerbs[action]!(context, positionals)
+  switch (action) {
     case undefined:
     case 'summary':
-      return summary(context, expectArguments(words, []))
+      return summary(context, expectArguments(positionals, []))
     case 'entries':
-      return entries(context, expectArguments(words, []))
+      return entries(context, expectArguments(positionals, []))
     case 'export':
-      return exportLedger(context, expectArguments(words, ['DIR']))
+      return exportLedger(context, expectArguments(positionals, ['DIR']))
     case 'credit':
-      return giveCredit(context, expectArguments(words, ['SITE', 'CREDITS']))
+      return setCreditLimit(context, expectArguments(positionals, ['SITE', 'CREDITS']))
     case 'receipt':
-      return receipt(context, words)
+      return receipt(context, positionals)
     case 'digest':
-      return digest(context, expectArguments(words, ['DAY'])[0]!)
+      return digest(context, expectArguments(positionals, ['DAY'])[0]!)
     case 'documents':
-      return documents(context, expectArguments(words, ['JOB'])[0]!)
+      return documents(context, expectArguments(positionals, ['JOB'])[0]!)
     case 'snapshot':
-      expectArguments(words, [])
+      expectArguments(positionals, [])
       return snapshot(context)
     case 'prune':
-      expectArguments(words, [])
+      expectArguments(positionals, [])
       return prune(context)
     case 'recover':
-      expectArguments(words, [])
+      expectArguments(positionals, [])
       return recoverLedger(context)
     case 'rotate':
-      expectArguments(words, [])
+      expectArguments(positionals, [])
       return rotateKeys(context)
     default:
-      throw usageFailure(`there is no 'gridnode ledger ${verb}'; 'gridnode help ledger' has all`)
+      throw usageFailure(`unknown subcommand 'ledger ${action}'; see 'gridnode help ledger'`)
   }
 }
 
-function expectArguments(words: readonly string[], names: readonly string[]): readonly string[] {
-  if (words.length === names.length) return words
-  const expected = names.length === 0 ? 'nothing more' : names.join(' and ')
-  const got = words.length === 0 ? 'nothing' : words.join(' ')
+function expectArguments(
+  positionals: readonly string[],
+  names: readonly string[],
+): readonly string[] {
+  if (positionals.length === names.length) return positionals
+  const expected = names.length === 0 ? 'no arguments' : names.join(' and ')
+  const got = positionals.length === 0 ? 'nothing' : positionals.join(' ')
   throw usageFailure(`expected ${expected}, got ${got}`)
 }
 
-async function summary(context: Context, _words: readonly string[]): Promise<number> {
+async function summary(context: Context, _positionals: readonly string[]): Promise<number> {
   const { terminal, json, style } = context
-  const answer = await context.client().get<LedgerSummary>('/v1/ledger')
+  const response = await context.client().get<LedgerSummary>('/v1/ledger')
   if (json) {
-    await terminal.out.write(jsonText(answer))
+    await terminal.out.write(jsonText(response))
     return exitCodes.done
   }
-  const count = plural(answer.entries, 'entry', 'entries')
+  const count = plural(response.entries, 'entry', 'entries')
   const head =
-    `ledger of ${style.bold(answer.site)}: ${count}\n` +
-    `  federation ${answer.federation}\n  root hash  ${answer.rootHash}\n`
-  const pairs = answer.pairs.toSorted((a, b) => compareBytes(a.site, b.site))
+    `ledger of ${style.bold(response.site)}: ${count}\n` +
+    `  federation ${response.federation}\n  root hash  ${response.rootHash}\n`
+  const pairs = response.pairs.toSorted((a, b) => compareBytes(a.site, b.site))
   await terminal.out.write(
     pairs.length === 0
       ? head
@@ -153,8 +178,8 @@ async function summary(context: Context, _words: readonly string[]): Promise<num
           [
             { title: 'WITH', shrinkTo: 8 },
             { title: 'BALANCE', align: 'right' },
-            { title: 'WE HOLD', align: 'right' },
-            { title: 'THEY HOLD', align: 'right' },
+            { title: 'WE RESERVE', align: 'right' },
+            { title: 'THEY RESERVE', align: 'right' },
             { title: 'WE CLAIM', align: 'right' },
             { title: 'THEY CLAIM', align: 'right' },
           ],
@@ -167,12 +192,12 @@ async function summary(context: Context, _words: readonly string[]): Promise<num
             credits(pair.claimedByThem),
           ]),
           { width: terminal.out.columns(), style },
-        )}\na positive balance is owed to this site; 'gridnode peers' has the limits\n`,
+        )}\na positive balance is owed to this site; 'gridnode peers' shows the limits\n`,
   )
   return exitCodes.done
 }
 
-async function entries(context: Context, _words: readonly string[]): Promise<number> {
+async function entries(context: Context, _positionals: readonly string[]): Promise<number> {
   const { args, terminal, json } = context
   const limit = numberOption(args, 'limit', {}) ?? 20
   let from = numberOption(args, 'from', { min: 0 })
@@ -189,7 +214,7 @@ async function entries(context: Context, _words: readonly string[]): Promise<num
 
 function entriesText(context: Context, rows: readonly LedgerEntryRow[]): string {
   const { args, style, terminal } = context
-  if (rows.length === 0) return 'no entries there\n'
+  if (rows.length === 0) return 'no entries\n'
   if (args.flag('full')) return rows.map((row) => fullEntryText(context, row)).join('')
   return table(
     [
@@ -199,7 +224,7 @@ function entriesText(context: Context, rows: readonly LedgerEntryRow[]): string 
       { title: 'TO', shrinkTo: 8 },
       { title: 'NO', align: 'right' },
       { title: 'STATEMENT' },
-      { title: 'SAYS', shrinkTo: 10 },
+      { title: 'CONTENT', shrinkTo: 10 },
     ],
     rows.map((row) => [
       String(row.index),
@@ -214,7 +239,7 @@ function entriesText(context: Context, rows: readonly LedgerEntryRow[]): string 
   )
 }
 
-/** Fields that every statement has, or that the row shows already. */
+/** Fields that are common to all statements or already shown in the row. */
 const plainKeys = new Set(['e', 'fed', 'from', 'to', 'n', 'at'])
 
 function bodyText(body: LedgerEntryRow['body']): string {
@@ -241,31 +266,31 @@ function fullEntryText(context: Context, row: LedgerEntryRow): string {
 async function exportLedger(context: Context, [named]: readonly string[]): Promise<number> {
   const { terminal, json } = context
   const directory = resolve(terminal.cwd, named!)
-  const answer = await context.client().post<ExportResponse>('/v1/ledger/export', { directory })
+  const response = await context.client().post<ExportResponse>('/v1/ledger/export', { directory })
   await terminal.out.write(
     json
-      ? jsonText(answer)
-      : `${plural(answer.entries, 'entry', 'entries')} written to ${answer.directory}, ` +
-          `root hash\n  ${answer.rootHash}\ncheck them with: gridnode verify ${shellWord(named!)}\n`,
+      ? jsonText(response)
+      : `${plural(response.entries, 'entry', 'entries')} written to ${response.directory}, root ` +
+          `hash\n  ${response.rootHash}\nverify them with: gridnode verify ${shellWord(named!)}\n`,
   )
   return exitCodes.done
 }
 
-async function giveCredit(context: Context, words: readonly string[]): Promise<number> {
+async function setCreditLimit(context: Context, positionals: readonly string[]): Promise<number> {
   const { terminal, json } = context
-  const [site = '', text = ''] = words
+  const [site = '', text = ''] = positionals
   if (parseSiteName(site) === undefined) {
-    throw usageFailure(`expected a site's name such as b.example, got '${site}'`)
+    throw usageFailure(`expected a site name such as b.example, got '${site}'`)
   }
   if (text === 'default') return requestStatement(context, { verb: 'credit_default', site })
   const limit = parseCredits(text)
   if (limit === undefined) throw usageFailure(`expected credits such as 100 or 0.5, got '${text}'`)
   const body = { site, limit: String(limit) }
-  const answer = await context.client().post<{ readonly sid: string }>('/v1/credit', body)
+  const response = await context.client().post<{ readonly sid: string }>('/v1/credit', body)
   await terminal.out.write(
     json
-      ? jsonText(answer)
-      : `${site} may owe this site up to ${credits(String(limit))} cr\n  statement ${answer.sid}\n`,
+      ? jsonText(response)
+      : `${site} may owe this site up to ${credits(String(limit))} cr\n  statement ${response.sid}\n`,
   )
   return exitCodes.done
 }

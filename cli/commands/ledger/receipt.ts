@@ -1,5 +1,5 @@
-// `gridnode ledger receipt`: gets the proof that a statement of this site is in the log of its
-// addressee. Without a node it checks such a proof.
+// `gridnode ledger receipt`: retrieves the proof that a statement of this site is in its
+// recipient's ledger, or verifies such a proof offline.
 
 import { open, writeFile } from 'node:fs/promises'
 import { resolve } from 'node:path'
@@ -25,45 +25,45 @@ import { jsonText } from '../../base/output.ts'
 import { keysFrom } from '../../verify/known-keys.ts'
 import { findLogs } from '../../verify/log-files.ts'
 
-/** The ending of the file beside a receipt with the entry that it proves, as it was signed. */
-const entryEnding = '.entry'
+/** Suffix of the file next to a receipt that contains the signed entry. */
+const entrySuffix = '.entry'
 
-export async function receipt(context: Context, words: readonly string[]): Promise<number> {
-  const [word, file, ...more] = words
-  if (word === 'check' && file !== undefined && more.length === 0) return check(context, file)
-  if (word === undefined || file !== undefined || word === 'check') {
+export async function receipt(context: Context, positionals: readonly string[]): Promise<number> {
+  const [arg, file, ...more] = positionals
+  if (arg === 'check' && file !== undefined && more.length === 0) return check(context, file)
+  if (arg === undefined || file !== undefined || arg === 'check') {
     throw usageFailure(
       "expected 'ledger receipt SID|INDEX' or " + "'ledger receipt check FILE --ledger DIR'",
     )
   }
-  return show(context, word)
+  return show(context, arg)
 }
 
 async function show(context: Context, entry: string): Promise<number> {
   const { args, terminal, json } = context
   if (!/^([0-9a-f]{64}|[0-9]{1,15})$/.test(entry)) {
-    throw usageFailure(`expected a statement's sid or the index of its entry, got '${entry}'`)
+    throw usageFailure(`expected a statement id or an entry index, got '${entry}'`)
   }
-  const answer = await context.client().get<ReceiptResponse>('/v1/ledger/receipt', { entry })
+  const response = await context.client().get<ReceiptResponse>('/v1/ledger/receipt', { entry })
   const out = args.value('out')
   if (out !== undefined) {
     const path = resolve(terminal.cwd, out)
-    await writeFile(path, answer.proof, { flag: 'wx' }).catch(refused(out))
-    await writeFile(`${path}${entryEnding}`, answer.note, { flag: 'wx' }).catch(refused(out))
+    await writeFile(path, response.proof, { flag: 'wx' }).catch(writeFailure(out))
+    await writeFile(`${path}${entrySuffix}`, response.note, { flag: 'wx' }).catch(writeFailure(out))
   }
-  const said =
-    `${answer.kind} ${answer.sid}\n  entry ${answer.index} here, entry ` +
-    `${answer.siteIndex} of ${answer.site}\n`
+  const heading =
+    `${response.kind} ${response.sid}\n  entry ${response.index} here, entry ` +
+    `${response.siteIndex} of ${response.site}\n`
   const where =
-    out === undefined ? `\n${answer.proof}` : `  written to ${out} and ${out}${entryEnding}\n`
-  await terminal.out.write(json ? jsonText(answer) : `${said}${where}`)
+    out === undefined ? `\n${response.proof}` : `  written to ${out} and ${out}${entrySuffix}\n`
+  await terminal.out.write(json ? jsonText(response) : `${heading}${where}`)
   return exitCodes.done
 }
 
-function refused(out: string): (cause: unknown) => never {
+function writeFailure(out: string): (cause: unknown) => never {
   return (cause) => {
     const why = messageOf(cause)
-    throw failure('exists', `${out} cannot be written: ${why}; name a file that does not exist`)
+    throw failure('exists', `cannot write ${out}: ${why}; specify a file that does not exist`)
   }
 }
 
@@ -73,7 +73,7 @@ interface Checked {
   readonly site: string
   readonly index: number
   readonly size: number
-  /** Whether it was compared with that site's ledger, too. */
+  /** Whether the head was also compared with that site's ledger. */
   readonly compared: boolean
 }
 
@@ -81,12 +81,12 @@ async function check(context: Context, file: string): Promise<number> {
   const { args, terminal, json } = context
   const ledgers = args.list('ledger')
   if (ledgers.length === 0) {
-    throw usageFailure('expected --ledger DIR: an exported ledger that has the keys')
+    throw usageFailure('--ledger DIR is required: an exported ledger that contains the keys')
   }
   const path = resolve(terminal.cwd, file)
   const [proof, entry] = await Promise.all([
     readSmall(path, proofFileBounds.bytesMax),
-    readSmall(`${path}${entryEnding}`, limits.statementBytes),
+    readSmall(`${path}${entrySuffix}`, limits.statementBytes),
   ])
   const inputs = await findLogs(ledgers.map((each) => resolve(terminal.cwd, each)))
   const checked = await checkReceipt({ proof, entry }, inputs)
@@ -101,11 +101,10 @@ async function check(context: Context, file: string): Promise<number> {
   } else if (checked.ok) {
     const { kind, sid, site, index, size, compared } = checked.value
     await terminal.out.write(
-      `${kind} ${sid}\n  stands at entry ${index} of ${site}, under its ` +
-        `signed head of ${size} entries\n` +
-        (compared ? '  and that head is one of its ledger\n' : ''),
+      `${kind} ${sid}\n  is entry ${index} of ${site}, under its signed head of ${size} entries\n` +
+        (compared ? "  the head is consistent with the site's exported ledger\n" : ''),
     )
-  } else await terminal.out.write(`no receipt: ${checked.refusal.detail}\n`)
+  } else await terminal.out.write(`invalid receipt: ${checked.refusal.detail}\n`)
   return checked.ok ? exitCodes.done : exitCodes.failed
 }
 
@@ -114,16 +113,17 @@ export async function checkReceipt(
   inputs: readonly LogFiles[],
 ): Promise<Outcome<Checked, { readonly detail: string }>> {
   const proof = parseTlogProof(given.proof, proofFileBounds)
-  if (!proof.ok) return refuse({ detail: `the file is no tlog-proof: ${proof.refusal.detail}` })
-  const said = parseStatement(given.entry)
-  if (!said.ok) return refuse({ detail: 'the entry beside it is no statement' })
+  if (!proof.ok) return refuse({ detail: `the file is not a tlog-proof: ${proof.refusal.detail}` })
+  const parsed = parseStatement(given.entry)
+  if (!parsed.ok) return refuse({ detail: 'the accompanying entry is not a valid statement' })
   const checkpoint = parseCheckpoint(proof.value.note.text)
   const [name = '', , , e = ''] = checkpoint.ok ? checkpoint.value.origin.split('/') : []
   const site = parseSiteName(name)
   const { federation: fed, keysOf } = await keysFrom(inputs)
   const keys = site && keysOf(site)
   const log = keys && logVerifier(keys, site, { fed, epoch: Number(e.slice(1)) })
-  if (!site || !log) return refuse({ detail: `these ledgers do not know the log of ${name}` })
+  if (!site || !log)
+    return refuse({ detail: `these ledgers do not contain the log key of ${name}` })
   const proven = verifyTlogProof(proof.value, { leaf: Buffer.from(given.entry), log })
   if (!proven.ok) return refuse({ detail: proven.refusal.detail })
   const { index, checkpoint: head } = proven.value
@@ -131,19 +131,19 @@ export async function checkReceipt(
   if (compared === 'other') {
     return refuse({
       detail:
-        `the ledger of ${site} has never had the head that the receipt stands ` +
-        'under: the two together prove that it lied',
+        `the head in the receipt is inconsistent with the ledger of ${site}; together they ` +
+        'prove that the site equivocated',
     })
   }
   const {
     statement: { kind },
     sid,
-  } = said.value
+  } = parsed.value
   return ok({ kind, sid, site, index, size: head.size, compared: compared === 'same' })
 }
 
 /**
- * Compares the receipt's head with an export of the same log, if there is one that is long enough.
+ * Compares the receipt's head with an export of the same ledger, if a long enough one is available.
  */
 async function compare(
   inputs: readonly LogFiles[],
@@ -165,14 +165,14 @@ async function readSmall(path: string, bytesMax: number): Promise<string> {
     const why = messageOf(cause)
     throw failure(
       'not_found',
-      `${path} cannot be read: ${why}; a receipt is two files, FILE and ` +
-        `FILE${entryEnding}, as 'gridnode ledger receipt --out FILE' writes them`,
+      `cannot read ${path}: ${why}; a receipt consists of FILE and FILE${entrySuffix}, as ` +
+        "written by 'gridnode ledger receipt --out FILE'",
     )
   })
   try {
     const bytes = Buffer.alloc(bytesMax + 1)
     const { bytesRead } = await file.read(bytes, 0, bytes.length, 0)
-    if (bytesRead > bytesMax) throw failure('too_large', `${path} is longer than a receipt can be`)
+    if (bytesRead > bytesMax) throw failure('too_large', `${path} is too large for a receipt`)
     return bytes.toString('utf8', 0, bytesRead)
   } finally {
     await file.close()

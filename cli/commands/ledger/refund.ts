@@ -1,5 +1,5 @@
-// `gridnode refund` and `gridnode topup`: return a job's cost to its allowance, and add to an
-// allowance once.
+// `gridnode refund` and `gridnode topup`: refund a job's cost to its allowance, or add credits to
+// an allowance once.
 
 import type { AdjustmentResponse } from '../../../node/http/api/report.ts'
 import { parseCredits } from '../../../protocol/base/units.ts'
@@ -7,26 +7,31 @@ import type { Command, Context } from '../../base/command.ts'
 import { exitCodes, usageFailure } from '../../base/failure.ts'
 import { jsonText, printable } from '../../base/output.ts'
 
-const reason = { kind: 'value', value: 'TEXT', help: 'why, for gridnode acts; required' } as const
+const reason = {
+  kind: 'value',
+  value: 'TEXT',
+  help: 'reason recorded in the admin log (required)',
+} as const
 
 export const refund: Command = {
   usage: ['[options] JOB [CREDITS] --reason TEXT'],
   about:
-    'Refunds what a job has cost, or CREDITS of it, to the allowance that paid. The refund shows ' +
-    "in the job, in 'gridnode report' and in 'gridnode acts'. For the administrator.",
+    'Refunds the cost of a job, or CREDITS of it, to the allowance that paid for it. The ' +
+    "refund appears in the job's status, in 'gridnode report' and in 'gridnode admin-log'. " +
+    'Administrators only.',
   options: { reason },
   examples: [
-    ['gridnode refund 3fa9 --reason "node failure"', 'all of its cost'],
-    ['gridnode refund 3fa9 2.5 --reason "slow file system"', 'a part'],
+    ['gridnode refund 3fa9 --reason "node failure"', 'refund the entire cost'],
+    ['gridnode refund 3fa9 2.5 --reason "slow file system"', 'refund part of the cost'],
   ],
   notes:
-    'A refund counts in the month of the charge. It does not change what this site owes the ' +
-    "host: only the host can reduce that, with 'gridnode ledger forgive'.",
+    'A refund is booked in the month of the charge. It does not change what this site owes the ' +
+    "host; only the host can reduce that debt, with 'gridnode ledger forgive'.",
   async run(context) {
     const [job = '', credits, ...more] = context.args.words
     if (!/^[0-9a-f]{4,12}$/.test(job) || more.length > 0) {
       throw usageFailure(
-        "expected 4 to 12 digits of a job's id, and optionally credits, got " +
+        'expected 4 to 12 digits of a job id, optionally followed by credits, got ' +
           `'${context.args.words.join(' ')}'`,
       )
     }
@@ -43,14 +48,19 @@ export const topup: Command = {
     '[options] CREDITS --project PROJECT --reason TEXT',
   ],
   about:
-    'Adds CREDITS to the allowance of a user or a project, once. What is unspent expires with ' +
-    'the current period. For the administrator.',
+    'Adds CREDITS to the allowance of a user or a project, once. Unspent credits expire at the ' +
+    'end of the current period. Administrators only.',
   options: {
     user: { kind: 'value', value: 'USER', help: "add to this user's allowance" },
     project: { kind: 'value', value: 'PROJECT', help: "add to this project's allowance" },
     reason,
   },
-  examples: [['gridnode topup 50 --user ada --reason "thesis deadline"', 'for this period only']],
+  examples: [
+    [
+      'gridnode topup 50 --user ada --reason "thesis deadline"',
+      'add 50 credits for the current period',
+    ],
+  ],
   async run(context) {
     const { args } = context
     const [user, project] = [args.value('user'), args.value('project')]
@@ -73,7 +83,7 @@ function amountOf(text: string): string {
 
 async function adjust(context: Context, route: string, params: object): Promise<number> {
   const why = context.args.value('reason') ?? ''
-  if (why === '') throw usageFailure('expected --reason TEXT')
+  if (why === '') throw usageFailure('--reason TEXT is required')
   const response = await context
     .client()
     .post<AdjustmentResponse>(route, { ...params, reason: why })

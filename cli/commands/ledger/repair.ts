@@ -20,27 +20,31 @@ interface Recovered {
 export const rootKeyOption = {
   kind: 'value',
   value: 'FILE',
-  help: "the site's root key; '-' reads it from stdin (default: keys/root.key)",
+  help: "the site's root key; '-' reads standard input (default: keys/root.key)",
 } as const
 
 export const restore: Command = {
   usage: ['[options] BACKUP'],
   about:
-    "Restores a backup of 'gridnode backup' into the data directory, and begins a new epoch of " +
-    "the ledger with new keys. Run it as the daemon's account while the daemon is stopped. The " +
-    'directory must be empty, or have this site with a damaged or older database. Open jobs end; ' +
-    'the other sites return the ledger entries that the backup lacks.',
+    "Restores a backup created by 'gridnode backup' into the data directory, and starts a new " +
+    "ledger epoch with new keys. Run it as the daemon's account while the daemon is stopped. " +
+    'The directory must be empty, or contain this site with a damaged or older database. ' +
+    'Unfinished jobs are terminated, and ledger entries missing from the backup are retrieved ' +
+    'from the other sites.',
   options: {
     'root-key': rootKeyOption,
     replace: { kind: 'flag', help: 'also replace a database that is not older than the backup' },
   },
   examples: [
-    ['gridnode restore --root-key /media/root.key /backup/2026-03-01', 'after the loss of a disk'],
+    [
+      'gridnode restore --root-key /media/root.key /backup/2026-03-01',
+      'restore a site after a disk failure',
+    ],
   ],
   notes:
-    'The command can be repeated after an interruption. Replaced files are kept in ' +
-    'replaced-TIME/ in the data directory. Create a new backup afterwards: older ones lack ' +
-    'the new keys.',
+    'The command can be repeated after an interruption. Replaced files are moved to ' +
+    'replaced-TIME/ in the data directory. Create a new backup afterwards, because older ' +
+    'backups do not contain the new keys.',
   run: runRestore,
 }
 
@@ -73,7 +77,7 @@ function rootKeyOf({
 
 function backupReminder({ args }: Context, keys: string): string {
   const root = args.value('root-key') === undefined ? '; move keys/root.key off this machine' : ''
-  return `run 'gridnode backup' after the start: no backup has ${keys} yet${root}`
+  return `run 'gridnode backup' after starting the daemon: ${keys} is not backed up yet${root}`
 }
 
 export async function recoverLedger(context: Context): Promise<number> {
@@ -100,19 +104,19 @@ async function printRecovered(
   }
   const { from: source } = done
   const lines = [
-    `${done.site} is in epoch ${done.epoch} now: new statement, log and witness keys in ` +
+    `${done.site} is now in epoch ${done.epoch}: new statement, log and witness keys in ` +
       done.keys,
     source === undefined
-      ? `its ledger had ${plural(done.entries, 'entry', 'entries')}, which stay`
-      : `${plural(source.taken, 'entry', 'entries')} of ${source.entries} were taken from the ` +
+      ? `retained ${plural(done.entries, 'entry', 'entries')} of its ledger`
+      : `imported ${plural(source.taken, 'entry', 'entries')} of ${source.entries} from the ` +
         `ledger of ${source.site}`,
-    `ended: ${plural(done.jobsEnded, 'open job')} (their owners submit again), ` +
-      `${plural(done.tranchesEnded, 'piece')} of work for others`,
+    `terminated: ${plural(done.jobsEnded, 'unfinished job')} (owners must resubmit), ` +
+      `${plural(done.tranchesEnded, 'guest tranche')}`,
     ...wrap(
-      `what the ledger has lost comes back from the peers once the site runs (${
-        done.peers.join(', ') || 'there are none'
-      }). Until a peer has agreed, nothing is begun with ` +
-        "it; 'gridnode peers' shows who has not. One that never comes back stays so.",
+      'missing ledger entries are retrieved from the peers ' +
+        `(${done.peers.join(', ') || 'none'}) once the daemon is running. No new work is started ` +
+        "with a peer until it has reconciled, even if it never reconnects; 'gridnode peers' " +
+        'shows the peers that have not.',
       80,
     ),
     ...notes,
@@ -130,10 +134,9 @@ export async function rotateKeys(context: Context): Promise<number> {
   await terminal.out.write(
     json
       ? jsonText(done)
-      : `${done.site} has new statement and witness keys in ${done.keys}. What the old ones signed ` +
-          'stays true;\nwhat they sign from now on counts nowhere, as soon as a peer has been told\n' +
-          `${backupReminder(context, done.keys)}\n` +
-          `next: ${context.suggest('start')}\n`,
+      : `${done.site} has new statement and witness keys in ${done.keys}. Existing signatures ` +
+          'remain valid;\neach peer rejects new signatures by the old keys as soon as it is ' +
+          `notified\n${backupReminder(context, done.keys)}\nnext: ${context.suggest('start')}\n`,
   )
   return exitCodes.done
 }

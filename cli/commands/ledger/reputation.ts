@@ -1,5 +1,5 @@
-// `gridnode reputation`: computes the score of a site for another site, from ledgers alone. The
-// rules are in protocol/accounting/reputation.ts.
+// `gridnode reputation`: computes a site's reliability score as seen by another site, using only
+// ledgers. The rules are in protocol/accounting/reputation.ts.
 
 import type { PeerRow } from '../../../node/http/api/jobs.ts'
 import type { History } from '../../../protocol/accounting/history.ts'
@@ -29,26 +29,39 @@ import { credits, instant, plural, table } from '../../base/output.ts'
 export const reputation: Command = {
   usage: ['[options] SITE', '[options] SITE --from DIR...'],
   about:
-    'Computes how far SITE has kept its word, from 0 to 1000, as another site sees it: from the ' +
-    'log of the local node, or from exported ledgers, which are verified first. The ledgers of ' +
-    'other sites count up to the credit that the observer gives them.',
+    'Computes the reliability score of SITE, from 0 to 1000, as seen by an observing site. The ' +
+    "data comes from the local daemon's ledger or from exported ledgers, which are verified " +
+    "first. The weight of another site's ledger is limited to the credit that the observer " +
+    'grants that site.',
   options: {
-    from: { kind: 'list', value: 'DIR', help: 'exported ledgers, or a directory of them' },
+    from: { kind: 'list', value: 'DIR', help: 'an exported ledger, or a directory of them' },
     as: {
       kind: 'value',
       value: 'SITE',
-      help: 'the observer (default: each site whose log was given)',
+      help: 'the observer (default: each site whose ledger is given)',
     },
-    at: { kind: 'value', value: 'DAY', help: 'ages up to the start of this day (default: now)' },
-    limit: { kind: 'value', short: 'n', value: 'N', help: 'show at most N entries (default 20)' },
+    at: {
+      kind: 'value',
+      value: 'DAY',
+      help: 'compute ages as of the start of this day (default: now)',
+    },
+    limit: {
+      kind: 'value',
+      short: 'n',
+      value: 'N',
+      help: 'maximum number of entries (default: 20)',
+    },
   },
   examples: [
-    ['gridnode reputation b.example', 'what this site has seen of b.example'],
-    ['gridnode reputation b.example --from ledgers --as a.example', 'from exports, for anybody'],
+    ['gridnode reputation b.example', "show this site's score for b.example"],
+    [
+      'gridnode reputation b.example --from ledgers --as a.example',
+      'compute the score as seen by a.example, from exports',
+    ],
   ],
   notes:
-    'A stranger has 500. Silence is never held against a site: only what it signed, or a ruling, ' +
-    'is.',
+    'A site without history scores 500. Only signed statements and rulings count against a ' +
+    'site; unresponsiveness does not.',
   run: runReputation,
 }
 
@@ -64,8 +77,8 @@ async function runReputation(context: Context): Promise<number> {
   }
   const asOfEpochMs = asOf(context)
   const shown = numberOption(args, 'limit', { min: 0, max: 9_999 }) ?? 20
-  const books = await openBooks(context, [...directories, ...more])
-  const scores = await scoreAll(context, books, subject, asOfEpochMs)
+  const sources = await openBooks(context, [...directories, ...more])
+  const scores = await scoreAll(context, sources, subject, asOfEpochMs)
   await terminal.out.write(
     json
       ? reputationJson(scores)
@@ -79,15 +92,15 @@ function asOf({ args, terminal }: Context): number {
   if (day === undefined) return terminal.nowEpochMs()
   const epochMs = parseDay(day)
   if (epochMs === undefined) {
-    throw usageFailure(`--at: expected a day such as 2026-03-01, got '${day}'`)
+    throw usageFailure(`--at: expected a date such as 2026-03-01, got '${day}'`)
   }
   return epochMs
 }
 
 /**
- * Adds up the outcomes. Each pair of the subject and another site is read from one log: that of the
- * other site if it was given, else the subject's own. The logs have been verified against one
- * another, so they agree.
+ * Sums the outcomes. The dealings between the subject and another site are read from one ledger:
+ * the other site's if available, otherwise the subject's. The ledgers have been verified against
+ * each other, so they agree.
  */
 async function scoreAll(
   context: Context,
@@ -101,7 +114,8 @@ async function scoreAll(
       ? all.books.filter(({ site }) => site !== subject)
       : [chooseBook(all, { as, other: undefined })]
   if (observers.length === 0) chooseBook(all, { as, other: subject })
-  if (as === subject) throw usageFailure(`${subject} does not judge itself; name another with --as`)
+  if (as === subject)
+    throw usageFailure(`${subject} cannot be its own observer; specify another site with --as`)
   const given = new Set(all.books.map(({ site }) => site))
   const histories = new Map<SiteName, History>()
   const scores = new Map(
@@ -111,21 +125,21 @@ async function scoreAll(
         observer,
         subject,
         asOfEpochMs,
-        // Needed only at the end, when the observer's own log has been read.
+        // Called only at the end, after the observer's ledger has been read.
         credit: (site) => histories.get(observer)?.limit(observer, site) ?? zeroMicrocredits,
       }),
     ]),
   )
-  for (const book of all.books) {
-    const { history, members } = await walkBook(context, book, (event) => {
-      addOutcomes(outcomesOf(book.site, event))
+  for (const ledger of all.books) {
+    const { history, members } = await walkBook(context, ledger, (event) => {
+      addOutcomes(outcomesOf(ledger.site, event))
       const isOwnProof =
-        event.kind === 'accused' && event.accused === subject && event.said.by === book.site
-      if (isOwnProof) scores.get(book.site)?.accuse(event.said)
+        event.kind === 'accused' && event.accused === subject && event.said.by === ledger.site
+      if (isOwnProof) scores.get(ledger.site)?.accuse(event.said)
     })
     addOutcomes(unpaidOutcomes(history))
-    histories.set(book.site, history)
-    expectMember(subject, members, book)
+    histories.set(ledger.site, history)
+    expectMember(subject, members, ledger)
   }
   const challenged = all.origin === 'node' && (await isChallenged(context, subject))
   return [...scores.values()].map((score) => score.result({ challenged }))
@@ -138,7 +152,9 @@ async function scoreAll(
   }
 }
 
-/** Whether the subject has not answered the node. No ledger shows that. */
+/**
+ * Checks whether the subject has an unanswered challenge from the daemon, which no ledger records.
+ */
 async function isChallenged(context: Context, subject: SiteName): Promise<boolean> {
   const peers = await context.client().get<readonly PeerRow[]>('/v1/peers')
   return peers.some(({ site, challenged }) => site === subject && challenged === true)
@@ -156,28 +172,27 @@ function reputationText(context: Context, found: Reputation, shown: number): str
   const { total, counterparties, evidence } = found
   const amount = (value: bigint): string => formatCredits(value).replace(' cr', '')
   const head =
-    `${style.bold(found.subject)} as ${found.observer} sees it, ` +
-    `${instant(found.asOfEpochMs)}\n` +
-    `  score   ${style.bold(String(found.scorePermille))} of 1000\n` +
-    `  kept    ${amount(total.kept)} cr\n  failed  ${amount(total.failed)} cr\n` +
-    `  a stranger counts as ${formatCredits(priorMicrocredits)} of either\n`
+    `${style.bold(found.subject)} as seen by ${found.observer}, ` +
+    `${instant(found.asOfEpochMs)}\n  score   ${style.bold(String(found.scorePermille))} of ` +
+    `1000\n  honored ${amount(total.kept)} cr\n  failed  ${amount(total.failed)} cr\n  every ` +
+    `site starts with ${formatCredits(priorMicrocredits)} of each\n`
   const parts = [head]
   if (found.challenged) {
-    parts.push('halved: others were shown a head of its log that it does not link with ours\n')
+    parts.push('halved: it has not proven that a head shown to others is consistent with ours\n')
   }
   for (const { index, sid } of evidence) {
-    parts.push(style.red(`proven a liar: entry ${index} of ${found.observer}, ${sid}`) + '\n')
+    parts.push(style.red(`proven misbehavior: entry ${index} of ${found.observer}, ${sid}`) + '\n')
   }
   if (counterparties.length > 0) {
     parts.push(
       table(
         [
-          { title: 'DEALT WITH', shrinkTo: 8 },
-          { title: 'KEPT', align: 'right' },
+          { title: 'COUNTERPARTY', shrinkTo: 8 },
+          { title: 'HONORED', align: 'right' },
           { title: 'FAILED', align: 'right' },
           { title: 'CREDIT', align: 'right' },
-          { title: 'KEPT COUNTS', align: 'right' },
-          { title: 'FAILED COUNTS', align: 'right' },
+          { title: 'HONORED USED', align: 'right' },
+          { title: 'FAILED USED', align: 'right' },
         ],
         counterparties.map(({ site, weighed, counted, credit }) => [
           site,
@@ -192,7 +207,9 @@ function reputationText(context: Context, found: Reputation, shown: number): str
     )
   }
   if (found.entries.length === 0) {
-    parts.push(wrap('No hold of it has ended in what was read.', 80).join('\n') + '\n')
+    parts.push(
+      wrap('These ledgers contain no closed credit holds of this site.', 80).join('\n') + '\n',
+    )
   } else if (shown > 0) parts.push(entriesText(found, shown, layout))
   return parts.join('\n')
 }
@@ -207,15 +224,15 @@ function entriesText(
   return (
     table(
       [
-        { title: 'LOG OF', shrinkTo: 8 },
+        { title: 'LEDGER', shrinkTo: 8 },
         { title: 'ENTRY', align: 'right' },
         { title: 'STATEMENT' },
         { title: 'HOLD' },
-        { title: 'AS' },
-        { title: 'WHAT' },
+        { title: 'ROLE' },
+        { title: 'OUTCOME' },
         { title: 'VALUE', align: 'right' },
         { title: 'DAYS', align: 'right' },
-        { title: 'WEIGHS', align: 'right' },
+        { title: 'WEIGHT', align: 'right' },
       ],
       rows.map((row) => [
         row.log,

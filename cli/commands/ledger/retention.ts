@@ -1,5 +1,5 @@
-// `gridnode ledger snapshot`, `prune`, `digest` and `documents`: shorten the stored log, and give
-// auditors records that belong to it.
+// `gridnode ledger snapshot`, `prune`, `digest` and `documents`: truncate the stored ledger, and
+// export its supporting records for auditors.
 
 import { writeFile } from 'node:fs/promises'
 import { resolve } from 'node:path'
@@ -19,12 +19,12 @@ import { jsonText, plural, table } from '../../base/output.ts'
 import { jobArgument } from '../../jobs/job-name.ts'
 
 export async function snapshot({ client, terminal, json }: Context): Promise<number> {
-  const answer = await client().post<SnapshotResponse>('/v1/ledger/snapshot', {})
+  const response = await client().post<SnapshotResponse>('/v1/ledger/snapshot', {})
   await terminal.out.write(
     json
-      ? jsonText(answer)
-      : `the state after ${plural(answer.size, 'entry', 'entries')} is\n  ${answer.state}\n` +
-          `  statement ${answer.sid}\n`,
+      ? jsonText(response)
+      : `the state after ${plural(response.size, 'entry', 'entries')} is\n  ${response.state}\n` +
+          `  statement ${response.sid}\n`,
   )
   return exitCodes.done
 }
@@ -33,44 +33,47 @@ export async function prune(context: Context): Promise<number> {
   const { args, terminal, json } = context
   const below = args.value('below') ?? ''
   if (!/^[0-9]{1,15}$/.test(below)) {
-    throw usageFailure('expected --below INDEX: the first entry that is to stay')
+    throw usageFailure('--below INDEX is required: the first entry to retain')
   }
   const mirrors = args.list('mirror').map((each) => resolve(terminal.cwd, each))
-  if (mirrors.length < 2) throw usageFailure('expected --mirror DIR twice: exports of this ledger')
+  if (mirrors.length < 2)
+    throw usageFailure('--mirror DIR is required twice: two exports of this ledger')
   const retention = args.value('retention')
   const seconds = retention === undefined ? undefined : parseDurationSeconds(retention)
   if (retention !== undefined && seconds === undefined) {
     throw usageFailure(`--retention: expected a duration such as 3650d, got '${retention}'`)
   }
-  const answer = await context.client().post<PruneResponse>('/v1/ledger/prune', {
+  const response = await context.client().post<PruneResponse>('/v1/ledger/prune', {
     below: Number(below),
     mirrors,
     ...(seconds !== undefined && { retention_seconds: seconds }),
   })
   await terminal.out.write(
-    json ? jsonText(answer) : `entries below ${answer.below} are dropped; the mirrors have them\n`,
+    json
+      ? jsonText(response)
+      : `pruned the entries below ${response.below}; they remain in the mirrors\n`,
   )
   return exitCodes.done
 }
 
-export async function digest(context: Context, word: string): Promise<number> {
+export async function digest(context: Context, arg: string): Promise<number> {
   const { terminal, json, style } = context
-  const day = dayNumber(word)
-  const answer = await context.client().get<DigestResponse>('/v1/ledger/digest', { day })
+  const day = dayNumber(arg)
+  const response = await context.client().get<DigestResponse>('/v1/ledger/digest', { day })
   if (json) {
-    // The lines of a file for `gridnode verify --documents`.
-    for (const line of digestLines(answer)) await terminal.out.write(`${line}\n`)
+    // Prints the format that `gridnode verify --documents` reads.
+    for (const line of digestLines(response)) await terminal.out.write(`${line}\n`)
     return exitCodes.done
   }
-  const rows = answer.records.flatMap(({ record }) => {
+  const rows = response.records.flatMap(({ record }) => {
     const read = readDigestRecord(record)
     if (!read.ok) return []
     const { job, user, task, cores, core_s, how, exit_code } = read.value
     return [[job, user, String(task), String(cores), String(core_s), `${how} ${exit_code}`]]
   })
   await terminal.out.write(
-    `${plural(answer.count, 'local task')} on ${dayText(answer.day)}, root\n` +
-      `  ${answer.root}\n  statement ${answer.sid}\n\n${table(
+    `${plural(response.count, 'local task')} on ${dayText(response.day)}, root\n` +
+      `  ${response.root}\n  statement ${response.sid}\n\n${table(
         [
           { title: 'JOB' },
           { title: 'USER', shrinkTo: 8 },
@@ -105,41 +108,41 @@ function digestLines({ day, count, root, records }: DigestResponse): string[] {
   })
 }
 
-/** `2025-11-20`, or days since 1970. */
-function dayNumber(word: string): number {
-  if (/^[0-9]{1,6}$/.test(word)) return Number(word)
-  const epochMs = /^\d{4}-\d{2}-\d{2}$/.test(word) ? Date.parse(`${word}T00:00:00Z`) : Number.NaN
+/** Parses a date such as `2025-11-20`, or a number of days since 1970. */
+function dayNumber(arg: string): number {
+  if (/^[0-9]{1,6}$/.test(arg)) return Number(arg)
+  const epochMs = /^\d{4}-\d{2}-\d{2}$/.test(arg) ? Date.parse(`${arg}T00:00:00Z`) : Number.NaN
   if (Number.isSafeInteger(epochMs) && epochMs >= 0) return epochMs / 86_400_000
-  throw usageFailure(`expected a day such as 2025-11-20, in UTC, got '${word}'`)
+  throw usageFailure(`expected a UTC date such as 2025-11-20, got '${arg}'`)
 }
 
 function dayText(day: number): string {
   return new Date(day * 86_400_000).toISOString().slice(0, 10)
 }
 
-export async function documents(context: Context, word: string): Promise<number> {
+export async function documents(context: Context, arg: string): Promise<number> {
   const { args, terminal, json } = context
-  const job = jobArgument(word)
-  const answer = await context.client().get<DocumentsResponse>('/v1/ledger/documents', { job })
-  if (answer.lines.length === 0) throw failure('no_documents', answer.missing.join('\n'))
+  const job = jobArgument(arg)
+  const response = await context.client().get<DocumentsResponse>('/v1/ledger/documents', { job })
+  if (response.lines.length === 0) throw failure('no_documents', response.missing.join('\n'))
   const out = args.value('out')
-  const text = answer.lines.map((line) => `${line}\n`).join('')
+  const text = response.lines.map((line) => `${line}\n`).join('')
   if (out !== undefined) {
     await writeFile(resolve(terminal.cwd, out), text, { flag: 'wx', mode: 0o600 }).catch(
       (cause: unknown) => {
         const why = messageOf(cause)
-        throw failure('exists', `${out} cannot be written: ${why}; name a file that does not exist`)
+        throw failure('exists', `cannot write ${out}: ${why}; specify a file that does not exist`)
       },
     )
   }
-  if (json) await terminal.out.write(jsonText(answer))
+  if (json) await terminal.out.write(jsonText(response))
   else if (out === undefined) await terminal.out.write(text)
   else {
     await terminal.out.write(
-      `${plural(answer.lines.length, 'document')} written to ${out}; ` +
-        `whoever gets it can check it with: gridnode verify --documents ${out} DIR\n`,
+      `${plural(response.lines.length, 'document')} written to ${out}; verify with: gridnode ` +
+        `verify --documents ${out} DIR\n`,
     )
   }
-  for (const missing of answer.missing) await terminal.err.write(`${missing}\n`)
+  for (const missing of response.missing) await terminal.err.write(`${missing}\n`)
   return exitCodes.done
 }

@@ -1,6 +1,6 @@
-// `gridnode ledger open`, and the statements that an operator issues by hand: accept, dispute,
-// resolve, forgive, rule, settle, close. Turns the arguments into requests. The node decides what
-// may be issued.
+// `gridnode ledger open`, and the statements that an operator issues manually: accept, dispute,
+// resolve, forgive, rule, settle and close. This file converts arguments into requests; the daemon
+// decides whether a statement may be issued.
 
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
@@ -14,24 +14,32 @@ import { exitCodes, failure, usageFailure } from '../../base/failure.ts'
 import { age, credits, jsonText, plural, printable, table } from '../../base/output.ts'
 
 export const statementOptions: OptionTable = {
-  contest: { kind: 'value', value: 'CREDITS', help: 'dispute: this part of the claim' },
-  reason: { kind: 'value', value: 'TEXT', help: 'dispute: why, for both ledgers' },
+  contest: { kind: 'value', value: 'CREDITS', help: 'dispute: the contested part of the claim' },
+  reason: { kind: 'value', value: 'TEXT', help: 'dispute: reason, recorded in both ledgers' },
   doc: {
     kind: 'value',
     value: 'FILE',
-    help: 'dispute: commits to what supports it; keep FILE, its hash is in the ledgers',
+    help: 'dispute: supporting document; only its hash is recorded, so keep FILE',
   },
-  offer: { kind: 'value', value: 'CREDITS', help: 'resolve: proposes to end the hold at this' },
-  agree: { kind: 'flag', help: 'resolve, settle: agrees to what the other side has proposed' },
-  clause: { kind: 'flag', help: "resolve: calls for the contract's clause for a silent home" },
-  ruling: { kind: 'value', value: 'FILE', help: "resolve: brings the arbiter's word" },
-  'paid-by': { kind: 'value', value: 'us|them', help: 'settle: who has paid outside' },
-  reference: { kind: 'value', value: 'TEXT', help: 'settle, forgive: names the payment, once' },
+  offer: {
+    kind: 'value',
+    value: 'CREDITS',
+    help: 'resolve: propose to close the credit hold at this amount',
+  },
+  agree: { kind: 'flag', help: "resolve, settle: accept the other site's proposal" },
+  clause: { kind: 'flag', help: "resolve: invoke the contract's clause for an unresponsive home" },
+  ruling: { kind: 'value', value: 'FILE', help: "resolve: submit the arbiter's ruling" },
+  'paid-by': {
+    kind: 'value',
+    value: 'us|them',
+    help: 'settle: the site that made the external payment',
+  },
+  reference: { kind: 'value', value: 'TEXT', help: 'settle, forgive: unique payment reference' },
   allocations: {
     kind: 'flag',
-    help: 'settle: SITE has paid this site for work on its allocations',
+    help: "settle: record SITE's payment for work on its allocations",
   },
-  forgive: { kind: 'flag', help: 'close: gives up what is claimed and not accepted, too' },
+  forgive: { kind: 'flag', help: 'close: also write off unaccepted claims' },
 }
 
 export const statementUsage = [
@@ -48,72 +56,78 @@ export const statementUsage = [
   'close SITE [--forgive]',
 ]
 
-type Run = (context: Context, words: readonly string[]) => Promise<number>
+type Run = (context: Context, positionals: readonly string[]) => Promise<number>
 
 export const statementVerbs: Readonly<Record<string, Run>> = {
   open: listOpen,
-  accept: (context, words) => {
-    const [hold, amount] = between(words, ['HOLD', 'CREDITS'], 1)
+  accept: (context, positionals) => {
+    const [hold, amount] = expectArguments(positionals, ['HOLD', 'CREDITS'], 1)
     return requestStatement(context, {
       verb: 'accept',
       hold: holdArgument(hold),
-      ...(amount !== undefined && { amount: money(amount) }),
+      ...(amount !== undefined && { amount: creditsArgument(amount) }),
     })
   },
-  dispute: (context, words) => {
-    const [hold] = between(words, ['HOLD'])
+  dispute: (context, positionals) => {
+    const [hold] = expectArguments(positionals, ['HOLD'])
     const { args, terminal } = context
     const doc = args.value('doc')
     return requestStatement(context, {
       verb: 'dispute',
       hold: holdArgument(hold),
-      contested: money(needed(context, 'contest')),
-      reason: needed(context, 'reason'),
+      contested: creditsArgument(requiredOption(context, 'contest')),
+      reason: requiredOption(context, 'reason'),
       doc: doc === undefined ? '' : sha256Hex(fileBytes(resolve(terminal.cwd, doc))),
     })
   },
   resolve: resolveHold,
-  forgive: (context, words) => {
-    const [whom, amount] = between(words, ['HOLD or SITE', 'CREDITS'])
-    // A site's name has a dot or a letter after f. A hold begins with hexadecimal digits.
-    if (/^[0-9a-f]{8,64}$/.test(whom!)) {
-      return requestStatement(context, { verb: 'forgive_claim', hold: whom, amount: money(amount) })
+  forgive: (context, positionals) => {
+    const [target, amount] = expectArguments(positionals, ['HOLD or SITE', 'CREDITS'])
+    // A site name contains a dot or a letter after f, whereas a hold id is hexadecimal.
+    if (/^[0-9a-f]{8,64}$/.test(target!)) {
+      return requestStatement(context, {
+        verb: 'forgive_claim',
+        hold: target,
+        amount: creditsArgument(amount),
+      })
     }
     const day = new Date(context.terminal.nowEpochMs()).toISOString().slice(0, 10)
     const reference = context.args.value('reference') ?? `forgiven ${day}`
     return requestStatement(context, {
       verb: 'forgive_balance',
-      site: siteArgument(whom),
-      amount: money(amount),
+      site: siteArgument(target),
+      amount: creditsArgument(amount),
       reference,
     })
   },
-  rule: (context, words) => {
-    const [hold, amount] = between(words, ['HOLD', 'CREDITS'])
+  rule: (context, positionals) => {
+    const [hold, amount] = expectArguments(positionals, ['HOLD', 'CREDITS'])
     if (!/^[0-9a-f]{64}$/.test(hold!)) {
-      throw usageFailure(`expected the whole sid of a hold, 64 of 0-9 and a-f, got '${hold}'`)
+      throw usageFailure(
+        `expected the full statement id of a credit hold (64 hexadecimal digits), got '${hold}'`,
+      )
     }
-    return requestStatement(context, { verb: 'rule', hold, amount: money(amount) })
+    return requestStatement(context, { verb: 'rule', hold, amount: creditsArgument(amount) })
   },
   settle,
-  close: (context, words) => {
-    const [site] = between(words, ['SITE'])
+  close: (context, positionals) => {
+    const [site] = expectArguments(positionals, ['SITE'])
     const forgive = context.args.flag('forgive') ? 1 : 0
     return requestStatement(context, { verb: 'close', site: siteArgument(site), forgive })
   },
 }
 
-function resolveHold(context: Context, words: readonly string[]): Promise<number> {
+function resolveHold(context: Context, positionals: readonly string[]): Promise<number> {
   const { args, terminal } = context
-  const [word, amount] = between(words, ['HOLD', 'CREDITS'], 1)
-  const hold = holdArgument(word)
+  const [arg, amount] = expectArguments(positionals, ['HOLD', 'CREDITS'], 1)
+  const hold = holdArgument(arg)
   const [offer, file] = [args.value('offer'), args.value('ruling')]
   const chosen = [
-    offer !== undefined && { verb: 'offer', hold, amount: money(offer) },
+    offer !== undefined && { verb: 'offer', hold, amount: creditsArgument(offer) },
     args.flag('agree') && {
       verb: 'agree',
       hold,
-      ...(amount !== undefined && { amount: money(amount) }),
+      ...(amount !== undefined && { amount: creditsArgument(amount) }),
     },
     args.flag('clause') && { verb: 'clause', hold },
     file !== undefined && {
@@ -129,13 +143,13 @@ function resolveHold(context: Context, words: readonly string[]): Promise<number
   return requestStatement(context, only)
 }
 
-function settle(context: Context, words: readonly string[]): Promise<number> {
+function settle(context: Context, positionals: readonly string[]): Promise<number> {
   const { args } = context
   if (args.flag('agree')) {
-    const [sid] = between(words, ['STATEMENT'])
+    const [sid] = expectArguments(positionals, ['STATEMENT'])
     return requestStatement(context, { verb: 'settle_agree', settle: holdArgument(sid) })
   }
-  const [site, amount] = between(words, ['SITE', 'CREDITS'])
+  const [site, amount] = expectArguments(positionals, ['SITE', 'CREDITS'])
   if (args.flag('allocations')) {
     if ((args.value('paid-by') ?? 'them') !== 'them') {
       throw usageFailure('--allocations: the host records the payment; expected --paid-by them')
@@ -143,93 +157,94 @@ function settle(context: Context, words: readonly string[]): Promise<number> {
     return requestStatement(context, {
       verb: 'settle_allocations',
       site: siteArgument(site),
-      amount: money(amount),
-      reference: needed(context, 'reference'),
+      amount: creditsArgument(amount),
+      reference: requiredOption(context, 'reference'),
     })
   }
-  const payer = needed(context, 'paid-by')
+  const payer = requiredOption(context, 'paid-by')
   if (payer !== 'us' && payer !== 'them') {
     throw usageFailure(`--paid-by: expected us or them, got '${payer}'`)
   }
-  const reference = needed(context, 'reference')
+  const reference = requiredOption(context, 'reference')
   return requestStatement(context, {
     verb: 'settle',
     site: siteArgument(site),
-    amount: money(amount),
+    amount: creditsArgument(amount),
     payer,
     reference,
   })
 }
 
-function between(
-  words: readonly string[],
+function expectArguments(
+  positionals: readonly string[],
   names: readonly string[],
-  least = names.length,
+  min = names.length,
 ): readonly string[] {
-  if (words.length >= least && words.length <= names.length) return words
-  const got = words.length === 0 ? 'nothing' : words.join(' ')
+  if (positionals.length >= min && positionals.length <= names.length) return positionals
+  const got = positionals.length === 0 ? 'nothing' : positionals.join(' ')
   throw usageFailure(`expected ${names.join(' and ')}, got ${got}`)
 }
 
-function holdArgument(word: string | undefined): string {
-  if (word !== undefined && /^[0-9a-f]{4,64}$/.test(word)) return word
+function holdArgument(arg: string | undefined): string {
+  if (arg !== undefined && /^[0-9a-f]{4,64}$/.test(arg)) return arg
   throw usageFailure(
-    `expected at least 4 digits of a sid or a tranche, such as 'ledger open' shows, got '${word}'`,
+    "expected at least 4 digits of a statement or tranche id, as shown by 'ledger open', got " +
+      `'${arg}'`,
   )
 }
 
-function siteArgument(word: string | undefined): string {
-  if (word !== undefined && parseSiteName(word) !== undefined) return word
-  throw usageFailure(`expected a site's name such as b.example, got '${word}'`)
+function siteArgument(arg: string | undefined): string {
+  if (arg !== undefined && parseSiteName(arg) !== undefined) return arg
+  throw usageFailure(`expected a site name such as b.example, got '${arg}'`)
 }
 
-function money(text: string | undefined): string {
+function creditsArgument(text: string | undefined): string {
   const amount = text === undefined ? undefined : parseCredits(text)
   if (amount !== undefined) return String(amount)
   throw usageFailure(`expected credits such as 100 or 0.5, got '${text}'`)
 }
 
-function needed({ args }: Context, name: string): string {
+function requiredOption({ args }: Context, name: string): string {
   const value = args.value(name)
   if (value !== undefined) return value
-  throw usageFailure(`--${name} is needed here`)
+  throw usageFailure(`--${name} is required`)
 }
 
 function fileBytes(path: string): Buffer {
   try {
     return readFileSync(path)
   } catch (error) {
-    throw failure('not_found', `${path} cannot be read: ${(error as Error).message}`)
+    throw failure('not_found', `cannot read ${path}: ${(error as Error).message}`)
   }
 }
 
-/** Sends an operator's request, and prints what was done and what is still open. */
+/** Sends an operator's request, and prints the result and the items that remain open. */
 export async function requestStatement(
   context: Context,
   body: object,
   route = '/v1/ledger/word',
 ): Promise<number> {
   const { terminal, json } = context
-  const answer = await context.client().post<SpokenResponse>(route, body)
+  const response = await context.client().post<SpokenResponse>(route, body)
   if (json) {
-    await terminal.out.write(jsonText(answer))
+    await terminal.out.write(jsonText(response))
     return exitCodes.done
   }
-  // A ruling is written to a file, so nothing else is printed.
-  if (answer.note !== '') {
-    await terminal.out.write(answer.note)
+  // The output of a ruling is redirected to a file, so nothing else may be printed.
+  if (response.note !== '') {
+    await terminal.out.write(response.note)
     return exitCodes.done
   }
-  const said = answer.sids.map((sid) => `  statement ${sid}\n`).join('')
-  const left = answer.left.map((line) => `  ${printable(line)}\n`).join('')
+  const issued = response.sids.map((sid) => `  statement ${sid}\n`).join('')
+  const left = response.left.map((line) => `  ${printable(line)}\n`).join('')
   await terminal.out.write(
-    `${printable(answer.detail)}\n${said}${left === '' ? '' : `still open:\n${left}`}`,
+    `${printable(response.detail)}\n${issued}${left === '' ? '' : `still open:\n${left}`}`,
   )
   return exitCodes.done
 }
 
-async function listOpen(context: Context, words: readonly string[]): Promise<number> {
-  between(words, [])
+async function listOpen(context: Context, positionals: readonly string[]): Promise<number> {
+  expectArguments(positionals, [])
   const { terminal, json } = context
   const rows = await context.client().get<readonly OpenRow[]>('/v1/ledger/open')
   await terminal.out.write(json ? jsonText(rows) : openText(context, rows))
@@ -238,15 +253,15 @@ async function listOpen(context: Context, words: readonly string[]): Promise<num
 
 function openText(context: Context, rows: readonly OpenRow[]): string {
   const { style, terminal } = context
-  if (rows.length === 0) return 'nothing is open\n'
+  if (rows.length === 0) return 'no open items\n'
   const now = terminal.nowEpochMs()
   const late = rows.filter(({ pastDue }) => pastDue).length
   const text = table(
     [
-      { title: 'WHAT' },
+      { title: 'KIND' },
       { title: 'ID' },
       { title: 'WITH', shrinkTo: 8 },
-      { title: 'WE ARE' },
+      { title: 'OUR ROLE' },
       { title: 'AMOUNT', align: 'right' },
       { title: 'CLAIMED', align: 'right' },
       { title: 'ACCEPTED', align: 'right' },

@@ -1,5 +1,4 @@
-// `gridnode verify`: checks exported ledgers, without node or network. The checks are in
-// cli/verify/.
+// `gridnode verify`: verifies exported ledgers offline. The checks are in cli/verify/.
 
 import { resolve } from 'node:path'
 import type { LogFiles } from '../../../protocol/accounting/verify/log-files.ts'
@@ -21,21 +20,25 @@ import { verifyLogs } from '../../verify/verify.ts'
 export const verify: Command = {
   usage: ['[options] DIR...'],
   about:
-    "Checks ledgers written by 'gridnode ledger export': every signature, number, sum and hash " +
-    'of each, and all of them against one another. DIR is a ledger, or holds several.',
+    "Verifies ledgers written by 'gridnode ledger export'. It checks every signature, sequence " +
+    'number, balance and hash in each ledger, and compares the ledgers with each other. DIR is ' +
+    'a ledger or a directory of ledgers.',
   options: {
     documents: {
       kind: 'list',
       value: 'FILE',
-      help: 'private documents that open what the ledgers commit to',
+      help: 'private documents to check against their hashes in the ledgers',
     },
-    all: { kind: 'flag', help: 'every fault and open hold, also faults that follow from others' },
+    all: {
+      kind: 'flag',
+      help: 'show all errors, including consequential ones, and all open credit holds',
+    },
   },
   examples: [
-    ['gridnode verify a-ledger b-ledger', 'two sites against each other'],
-    ['gridnode verify ledgers/', 'all ledgers in a directory'],
+    ['gridnode verify a-ledger b-ledger', 'verify two ledgers against each other'],
+    ['gridnode verify ledgers/', 'verify all ledgers in a directory'],
   ],
-  notes: 'Exit codes: 0 all holds, 1 something does not hold, 2 an input is no ledger.',
+  notes: 'Exit codes: 0 verification passed, 1 verification failed, 2 an input is not a ledger.',
   run: runVerify,
 }
 
@@ -44,15 +47,15 @@ const findingsMaxWithAll = 100_000
 
 async function runVerify(context: Context): Promise<number> {
   const { args, terminal } = context
-  if (args.words.length === 0) throw usageFailure('expected at least one directory with a ledger')
+  if (args.words.length === 0) throw usageFailure('expected at least one ledger directory')
   const find = () => findLogs(args.words.map((word) => resolve(terminal.cwd, word)))
   const documents = args.list('documents').map((path) => resolve(terminal.cwd, path))
   return checkLogs(context, find, { all: args.flag('all'), documents })
 }
 
 /**
- * Verifies logs from any source, prints the findings, and gives the exit code. `adjust` may change
- * the report first.
+ * Verifies ledgers from any source, prints the report and returns the exit code. `adjust` can
+ * modify the report before it is printed.
  */
 export async function checkLogs(
   context: Context,
@@ -60,7 +63,7 @@ export async function checkLogs(
   options: {
     readonly adjust?: (report: VerifyReport) => VerifyReport
     readonly all?: boolean
-    /** Files of private documents. */
+    /** Paths of files with private documents. */
     readonly documents?: readonly string[]
   } = {},
 ): Promise<number> {
@@ -92,7 +95,7 @@ export async function checkLogs(
   }
 }
 
-/** `[###---] 1200 of 4000 entries, 9500/s, 3s left  path` */
+/** Returns a progress line such as `[###---] 1200 of 4000 entries, 9500/s, 3s left  path`. */
 function progressText({ path, entries, of }: Progress, spentMs: number): string {
   const perSecond = spentMs > 0 ? Math.floor((entries * 1_000) / spentMs) : 0
   const secondsLeft = perSecond > 0 ? Math.ceil((of - entries) / perSecond) : 0
