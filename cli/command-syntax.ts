@@ -1,5 +1,5 @@
-// The commands, options and first arguments for completion and manual pages, from the tables that
-// also parse them.
+// Lists the commands, options and subcommands for shell completion and manual pages, using the same
+// tables as the parser.
 
 import type { OptionTable } from './base/arguments.ts'
 import { commandAliases, sharedOptions, type Command, type CommandTable } from './base/command.ts'
@@ -9,15 +9,15 @@ export interface CommandWords {
   readonly name: string
   readonly summary: string
   readonly options: OptionTable
-  /** The possible first arguments of the command; empty when users choose them. */
+  /** Valid first arguments of the command; empty if they are free-form. */
   readonly words: readonly string[]
   /** Other top-level names of the command. */
   readonly aliases: readonly string[]
   /** For a group: each subcommand, and the command whose options it takes. */
   readonly subcommands: readonly (readonly [word: string, command: string])[]
-  /** Its arguments are ids of jobs. */
+  /** Whether the arguments are job ids. */
   readonly takesJobs: boolean
-  /** Absent for the demo, which has a help of its own. */
+  /** Absent for the demo, which has its own help. */
   readonly command?: Command
 }
 
@@ -41,7 +41,7 @@ export async function commandSyntax(commands: CommandTable): Promise<readonly Co
         words:
           name === 'help'
             ? subjects(commands)
-            : [...subcommands.map(([word]) => word), ...verbsOf(command)],
+            : [...subcommands.map(([word]) => word), ...actionsOf(command)],
       }
     }),
   )
@@ -64,8 +64,8 @@ function subjects(commands: CommandTable): readonly string[] {
   return [...Object.keys(commands), 'demo', ...Object.keys(helpPages), ...Object.keys(tablePages)]
 }
 
-/** The fixed arguments with which a line of the usage begins, such as `bash | zsh`. */
-function verbsOf({ usage }: Command): readonly string[] {
+/** Returns the literal arguments at the start of the usage lines, such as `bash | zsh`. */
+function actionsOf({ usage }: Command): readonly string[] {
   const found = usage.flatMap((line) => {
     const words = line.replace('[options] ', '')
     const [first = ''] = /^[a-z-]+(?: \| [a-z-]+)*(?= |$)/.exec(words) ?? []

@@ -1,5 +1,6 @@
-// Makes the script by which a shell completes commands, options and first arguments (`gridnode
-// completion`). The script is static: only for ids of jobs a Tab asks the node, for a second.
+// `gridnode completion`: generates a shell script that completes commands, options and first
+// arguments. The script is static, except that it queries the daemon for job ids, with a one-second
+// timeout.
 
 import type { OptionSpec } from './base/arguments.ts'
 import type { Command, Context } from './base/command.ts'
@@ -8,17 +9,23 @@ import { commandSyntax, type CommandWords } from './command-syntax.ts'
 
 export const completion: Command = {
   usage: ['bash | zsh | fish'],
-  about: 'Prints the script by which that shell completes gridnode at Tab.',
+  about: 'Prints a script that enables tab completion for gridnode in the given shell.',
   options: {},
   examples: [
-    ['. <(gridnode completion bash)', 'in ~/.bashrc; for all users in /etc/bash_completion.d/'],
-    ['gridnode completion zsh > ~/.zfunc/_gridnode', 'in a folder of $fpath'],
-    ['gridnode completion fish > ~/.config/fish/completions/gridnode.fish', 'for fish'],
+    [
+      '. <(gridnode completion bash)',
+      'add to ~/.bashrc, or to /etc/bash_completion.d/ for all users',
+    ],
+    [
+      'gridnode completion zsh > ~/.zfunc/_gridnode',
+      'install for zsh; the directory must be in $fpath',
+    ],
+    ['gridnode completion fish > ~/.config/fish/completions/gridnode.fish', 'install for fish'],
   ],
   run: runCompletion,
 }
 
-const askIds = 'timeout 1 gridnode complete 2>/dev/null'
+const listJobIds = 'timeout 1 gridnode complete 2>/dev/null'
 
 const shells: Readonly<Record<string, (rows: readonly CommandWords[]) => string>> = {
   bash,
@@ -34,7 +41,7 @@ async function runCompletion({ args, terminal, commands }: Context): Promise<num
   return exitCodes.done
 }
 
-/** Each way to write an option: `--name`, `-n`. */
+/** Returns the long and short forms of an option: `--name`, `-n`. */
 function forms([name, { short, shownAs }]: readonly [string, OptionSpec]): readonly string[] {
   return [`--${shownAs ?? name}`, ...(short === undefined ? [] : [`-${short}`])]
 }
@@ -66,7 +73,7 @@ function bash(rows: readonly CommandWords[]): string {
   const groups = groupedNames(rows).map(
     ([pair, command]) => `    ${quoted(pair)}) command=${command} first=3 ;;`,
   )
-  return `# Completes gridnode in bash. Where it has no word of its own, bash completes files.
+  return `# Completes gridnode in bash. If there is no match, bash completes file names.
 _gridnode() {
   local word=\${COMP_WORDS[COMP_CWORD]} before=\${COMP_WORDS[COMP_CWORD - 1]}
   local options='--help --version' valued=' ' words=${quoted(names)} jobs=
@@ -85,7 +92,7 @@ ${cases.join('\n')}
   case $valued in *" $before "*) return ;; esac
   case $word in
     -*) words=$options ;;
-    *) [[ -z $jobs ]] || words+=" $(${askIds} | cut -f 1)" ;;
+    *) [[ -z $jobs ]] || words+=" $(${listJobIds} | cut -f 1)" ;;
   esac
   mapfile -t COMPREPLY < <(compgen -W "$words" -- "$word")
 }
@@ -120,7 +127,7 @@ function zsh(rows: readonly CommandWords[]): string {
   return `#compdef gridnode
 # Completes gridnode in zsh.
 _gridnode_jobs() {
-  local -a found=("\${(@f)$(${askIds})}")
+  local -a found=("\${(@f)$(${listJobIds})}")
   found=("\${(@)found/$'\\t'/:}")
   _describe job found
 }
@@ -154,7 +161,9 @@ function fish(rows: readonly CommandWords[]): string {
     ...(words.length === 0
       ? []
       : [`complete -c gridnode -n '__gridnode_in ${name}' -f -a ${text(words.join(' '))}`]),
-    ...(takesJobs ? [`complete -c gridnode -n '__gridnode_in ${name}' -f -a '(${askIds})'`] : []),
+    ...(takesJobs
+      ? [`complete -c gridnode -n '__gridnode_in ${name}' -f -a '(${listJobIds})'`]
+      : []),
     ...Object.entries(options).map(([option, { kind, short, shownAs, help }]) => {
       const form = `-l ${shownAs ?? option}${short === undefined ? '' : ` -s ${short}`}`
       const takes = kind === 'flag' ? '' : ' -r'

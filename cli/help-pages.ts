@@ -15,8 +15,8 @@ A job script starts with #! and an interpreter. Before its first command, lines 
   #!/bin/sh
   #GRID --name count --cores 2 --memory 512MiB --walltime 10m
   #GRID --array 0-15%4
-  #GRID --in texts --out "counts/*.txt"
-  wc -w texts/$GRIDNODE_TASK_ID.txt > counts/$GRIDNODE_TASK_ID.txt
+  #GRID --in input --out "counts/*.txt"
+  wc -w input/$GRIDNODE_TASK_ID.txt > counts/$GRIDNODE_TASK_ID.txt
 
   Job            --name --array
   Resources      --cores --memory --walltime --gpus --licenses

@@ -1,4 +1,4 @@
-// Writes the manual pages (`gridnode man`), from the same tables as the help.
+// `gridnode man`: generates the manual pages from the same tables as the help.
 
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -22,17 +22,22 @@ import { helpPages, tablePages } from './help-pages.ts'
 export const man: Command = {
   usage: ['DIR'],
   about:
-    'Writes the manual pages into DIR/man1, man5 and man7: gridnode(1) and one page a command, ' +
-    'gridnode.toml(5), and gridnode-expressions(7).',
+    'Writes the manual pages to DIR/man1, DIR/man5 and DIR/man7: gridnode(1), one page per ' +
+    'command, gridnode.toml(5) and gridnode-expressions(7).',
   options: {},
-  examples: [['gridnode man /usr/local/share/man', 'for all users: man gridnode-submit']],
+  examples: [
+    [
+      'gridnode man /usr/local/share/man',
+      'install the pages for all users; then try man gridnode-submit',
+    ],
+  ],
   run: runMan,
 }
 
 async function runMan({ args, terminal, commands }: Context): Promise<number> {
-  const [folder, ...more] = args.words
-  if (folder === undefined || more.length > 0) throw usageFailure('expected one directory')
-  const top = resolve(terminal.cwd, folder)
+  const [directory, ...more] = args.words
+  if (directory === undefined || more.length > 0) throw usageFailure('expected one directory')
+  const top = resolve(terminal.cwd, directory)
   const rows = await commandSyntax(commands)
   const write = (name: string, number: number, text: string): void => {
     mkdirSync(join(top, `man${number}`), { recursive: true })
@@ -57,7 +62,7 @@ async function runMan({ args, terminal, commands }: Context): Promise<number> {
   return exitCodes.done
 }
 
-/** Escapes text for roff, so that nothing in it is a roff command. */
+/** Escapes text so that roff does not interpret any of it as a request. */
 function roff(text: string): string {
   return text
     .replaceAll('\\', '\\e')
@@ -102,7 +107,7 @@ function mainPage(commands: CommandTable, rows: readonly CommandWords[]): string
     `.SH FILES AND VARIABLES\n${verbatim(helpPages['files']!.text)}` +
     `.SH EXIT STATUS\n${verbatim(helpPages['exit-codes']!.text)}` +
     '.SH SEE ALSO\n.BR gridnode.toml (5),\n.BR gridnode\\-expressions (7),\n' +
-    'and for each command its own page, such as\n.BR gridnode\\-submit (1)\n'
+    'and the page of each command, such as\n.BR gridnode\\-submit (1)\n'
   )
 }
 
