@@ -122,7 +122,8 @@ function federationText(context: Context, response: FederationResponse): string 
   parts.push(
     policy
       ? `policy ${policy.version}\n  witnesses    ${policy.witnesses.join(', ') || 'none'}\n` +
-          `  quorum       ${policy.quorum} of ${policy.witnesses.length}${toleranceText(policy)}\n` +
+          `  quorum       ${policy.quorum} of ` +
+          `${policy.witnesses.length}${toleranceText(policy)}\n` +
           `  authorities  ${policy.authorities.join(', ') || 'none'}\n`
       : `no policy: ${response.founder} can set one with 'gridnode federation policy --witness ` +
           "SITE'\n",
@@ -158,7 +159,8 @@ function federationText(context: Context, response: FederationResponse): string 
   }
   parts.push(
     response.cosigned.length === 0
-      ? `no witness has cosigned this ledger yet (${plural(response.entries, 'entry', 'entries')})\n`
+      ? 'no witness has cosigned this ledger yet ' +
+          `(${plural(response.entries, 'entry', 'entries')})\n`
       : table(
           [
             { title: 'WITNESS' },
@@ -205,7 +207,8 @@ async function setPolicy(context: Context, positionals: readonly string[]): Prom
     json
       ? jsonText(response)
       : `policy set: ${quorum} of ` +
-          `${plural(witnesses.length, 'witness', 'witnesses')}${toleranceText(body)}\n  statement ` +
+          `${plural(witnesses.length, 'witness', 'witnesses')}${toleranceText(body)}\n  ` +
+          'statement ' +
           `${response.sid}\n`,
   )
   return exitCodes.done

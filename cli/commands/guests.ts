@@ -20,7 +20,8 @@ export const guests: Command = {
   ],
   about:
     'Lists jobs from other sites with their home, owner, cores in use, age, local scheduler ' +
-    "id, and the credits reserved by the home (HELD). 'cancel' terminates a job at this site: its " +
+    'id, and the credits reserved by the home (HELD). ' +
+    "'cancel' terminates a job at this site: its " +
     "home places the tasks elsewhere, the owner sees the reason in 'status' and 'why', and " +
     'this site starts no tasks of the job for one day. ID is the job id or the local scheduler ' +
     "id. 'block' cancels and refuses all jobs of a site or user until 'unblock'; a blocked " +

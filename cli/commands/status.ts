@@ -112,7 +112,8 @@ async function runStatus(context: Context): Promise<number> {
     ? ''
     : remoteJobs
       ? `only the newest ${remoteLimit} jobs at that site were searched\n`
-      : `only the newest ${limit} are shown${limit < localJobsMax ? '; --limit N shows more' : ''}\n`
+      : `only the newest ${limit} are ` +
+        `shown${limit < localJobsMax ? '; --limit N shows more' : ''}\n`
   await warnOfQuarantine(context)
   if (json) await terminal.out.write(jsonText(jobs))
   else if (jobs.length > 0) {

@@ -170,7 +170,9 @@ function outFirst(a: ResultFile, b: ResultFile): number {
 function checkTarget(file: PlacedFile, directory: string, fetch: Fetch): void {
   const problem = pathFault(file.path) ?? pathFault(file.target)
   if (problem) {
-    const detail = `the daemon reported an invalid result path '${file.path}' (${problem}); nothing was written`
+    const detail =
+      'the daemon reported an invalid result path ' +
+      `'${file.path}' (${problem}); nothing was written`
     throw failure('bad_path', detail)
   }
   if (!fetch.force && existsSync(join(directory, file.target))) {

@@ -77,7 +77,9 @@ export async function fetchSmall(
 }
 
 export function cutShort({ path, sizeBytes }: ResultFile, receivedBytes: number): Error {
-  const detail = `incomplete download of ${path}: received ${receivedBytes} of ${sizeBytes} bytes; run the command again`
+  const detail =
+    `incomplete download of ${path}: received ${receivedBytes} ` +
+    `of ${sizeBytes} bytes; run the command again`
   return failure('cut_short', detail)
 }
 

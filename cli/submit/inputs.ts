@@ -187,7 +187,8 @@ async function findInput(input: PlacedInput, found: Found): Promise<void> {
   if (problem || (name === '' && !status.isDirectory())) {
     throw usageFailure(
       `input ${input.path} cannot be named '${input.name ?? input.path}' in the job's ` +
-        `directory (it ${problem === undefined ? 'is a file' : faultTexts[problem]}); rename it with ` +
+        `directory (it ${problem === undefined ? 'is a file' : faultTexts[problem]}); ` +
+        'rename it with ' +
         `--in ${input.path}=NAME`,
     )
   }

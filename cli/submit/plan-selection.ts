@@ -199,7 +199,8 @@ async function planUnavailable(
       `${formatCredits(BigInt(same.atMost))}, but the selected plan was ` +
       `${formatCredits(BigInt(plan.atMost))}`
     : withdrawn
-      ? `${withdrawn.site} no longer bids: ${withdrawn.detail ?? withdrawn.reason ?? withdrawn.verdict}`
+      ? `${withdrawn.site} no longer bids: ` +
+        `${withdrawn.detail ?? withdrawn.reason ?? withdrawn.verdict}`
       : undefined
   const next = same ?? response.plans.find(({ best }) => best) ?? response.plans[0]
   const command = next && sameCommand(context, 'submit', ['--take', String(next.number)])

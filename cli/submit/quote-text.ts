@@ -196,7 +196,8 @@ export function noPlan(
   const each = bids.map(({ site, tasksMax = 0 }) => `${site} ${tasksMax}`).join(', ')
   return failure(
     'no_plan',
-    `${together[sitesMax] ?? 'no three sites'} can run all ${tasks} tasks: ${each}. Submit the job ` +
+    `${together[sitesMax] ?? 'no three sites'} can ` +
+      `run all ${tasks} tasks: ${each}. Submit the job ` +
       'without a plan to place tasks as slots become free',
   )
 }

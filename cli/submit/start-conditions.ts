@@ -104,7 +104,8 @@ async function jobsOf(
   }
   if (/^[0-9]+[_[]/.test(reference)) {
     throw usageFailure(
-      `${reference} is a task; a job can depend only on entire jobs, or on corresponding tasks with ` +
+      `${reference} is a task; a job can depend only ` +
+        'on entire jobs, or on corresponding tasks with ' +
         'aftercorr',
     )
   }
@@ -124,7 +125,8 @@ async function jobsOf(
   if (matches.length > 0) return matches.map(({ job }) => job)
   throw failure(
     'unknown_job',
-    `dependency ${reference} not found among your jobs at this site; run 'gridnode status' to list them`,
+    `dependency ${reference} not found among your jobs ` +
+      "at this site; run 'gridnode status' to list them",
   )
 }
 

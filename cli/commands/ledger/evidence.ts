@@ -164,7 +164,8 @@ async function check(context: Context, positionals: readonly string[]): Promise<
 
 function proofText({ style }: Context, proof: ProvenLie): string {
   return (
-    `${style.bold(proof.accused)} misbehaved in epoch ${proof.epoch}: it ${printable(proof.what)}\n  ` +
+    `${style.bold(proof.accused)} misbehaved in epoch ` +
+    `${proof.epoch}: it ${printable(proof.what)}\n  ` +
     `proof ${proof.kind}, document ${proof.doc}\n`
   )
 }

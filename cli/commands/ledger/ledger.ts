@@ -24,7 +24,8 @@ const ledgerNotes = [
     "for 'gridnode verify'; DIR must be new or contain an older export. 'credit' issues a signed " +
     'statement that sets how much SITE may owe this site.',
   "'receipt' prints the proof that a statement of this site is in the recipient's ledger, and " +
-    "'receipt check' verifies such a proof offline. 'digest' lists the local tasks of one day, or " +
+    "'receipt check' verifies such a proof offline. " +
+    "'digest' lists the local tasks of one day, or " +
     "with --json prints them as documents. 'documents' prints the locally stored private " +
     "documents of a job, for 'gridnode verify --documents'.",
   "'snapshot' records the current accounting state in the ledger. 'prune' deletes the oldest " +
@@ -290,7 +291,8 @@ async function setCreditLimit(context: Context, positionals: readonly string[]):
   await terminal.out.write(
     json
       ? jsonText(response)
-      : `${site} may owe this site up to ${credits(String(limit))} cr\n  statement ${response.sid}\n`,
+      : `${site} may owe this site up to ${credits(String(limit))} ` +
+          `cr\n  statement ${response.sid}\n`,
   )
   return exitCodes.done
 }
