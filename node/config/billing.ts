@@ -1,4 +1,4 @@
-// The section `[billing]` of the config: invoices, usage records and scheduler accounts.
+// The `[billing]` section of the config: invoices, usage records and scheduler accounts.
 
 import * as v from 'valibot'
 import { parseSiteName } from '../../protocol/base/ids.ts'
@@ -9,7 +9,7 @@ import type { BillingRules, CreditValue } from '../../protocol/rules/jobs/users/
 import * as fields from './fields.ts'
 import { key } from './fields.ts'
 
-/** The currencies of ISO 4217 whose minor unit is not a hundredth. */
+/** ISO 4217 currencies whose minor unit is not one hundredth. */
 const noDecimals = 'BIF CLP DJF GNF ISK JPY KMF KRW PYG RWF UGX VND VUV XAF XOF XPF'.split(' ')
 const threeDecimals = 'BHD IQD JOD KWD LYD OMR TND'.split(' ')
 
@@ -22,8 +22,8 @@ const textLines = (): fields.Field<readonly string[]> =>
 
 export const billingSchema = v.object({
   credit_value: key(
-    'The value of one credit in a currency, such as "0.02 EUR". Invoices then show their total ' +
-      'in that currency. "none": credits only.',
+    'Value of one credit in a currency, such as "0.02 EUR". If set, invoices also show their ' +
+      'total in that currency. With "none" they show credits only.',
     fields.textAs(
       'an amount with at most 6 decimals and a currency code, such as "0.02 EUR", ' + 'or "none"',
       parseCreditValue,
@@ -31,7 +31,7 @@ export const billingSchema = v.object({
     'none',
   ),
   payment_term: key(
-    "The time from the end of a month to the due date of that month's charges.",
+    "Time from the end of a month to the due date of that month's charges.",
     fields.seconds({ min: 0, max: 3_660 * 86_400 }),
     '30d',
   ),
@@ -41,24 +41,25 @@ export const billingSchema = v.object({
     [],
   ),
   usage_format: key(
-    'The format of the files that ledger.usage_records writes: "ur" (OGF Usage Record 2.0) or ' +
-      '"apel" (EMI Compute Accounting Record, which APEL reads).',
+    'Format of the files written by ledger.usage_records: "ur" (OGF Usage Record 2.0) or ' +
+      '"apel" (EMI Compute Accounting Record, as read by APEL).',
     fields.word('ur', 'apel'),
     'ur',
   ),
   scheduler_accounts: key(
-    'The scheduler account to which a job is charged (sbatch --account), by the first rule that ' +
-      'matches, such as "a.example * physics = grid_physics". The account may contain {home} and ' +
-      '{project}. With none, or without a matching rule, the default account applies.',
+    'Rules that select the scheduler account to which a job is charged (sbatch --account), ' +
+      'such as "a.example * physics = grid_physics". The first matching rule applies. The ' +
+      'account may contain {home} and {project}. If the account is none or no rule matches, the ' +
+      'default account is used.',
     fields.lines('rules HOME USER PROJECT = ACCOUNT', parseAccountRule),
     [],
   ),
   addresses: key(
-    'The postal addresses on invoices, of this site and of others.',
+    'Postal addresses of this site and other sites, as printed on invoices.',
     fields.tableOf(
       'addresses',
       {
-        expected: 'the name of a site',
+        expected: 'a site name',
         ok: (name) => parseSiteName(name) !== undefined,
         max: limits.sitesMax,
       },
@@ -90,7 +91,10 @@ function parseCreditValue(text: string): CreditValue | 'none' | undefined {
   return millionths === 0n ? undefined : { currency, millionths: String(millionths), decimals }
 }
 
-/** The left side is that of accounts.map. Scheduler accounts have looser names than Unix ones. */
+/**
+ * Parses a rule. The left side is as in accounts.map, but scheduler account names are less
+ * restricted than Unix ones.
+ */
 function parseAccountRule(text: string): Outcome<MapRule, { readonly detail: string }> {
   const [, left, account = ''] = /^(.*\s=\s+)(\S+)$/.exec(text.trim()) ?? []
   const rule = parseMapRule(left === undefined ? text : `${left}none`)

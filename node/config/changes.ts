@@ -1,9 +1,8 @@
-// What is different between two texts of one config, key by key, and what of it can count while the
-// node runs.
+// Compares two versions of a config key by key, and determines which changes a reload can apply.
 
 import { parseTree } from './toml.ts'
 
-/** Sections, and single keys, that a running node takes over; the rest counts from a start on. */
+/** Sections and individual keys that a reload applies. All others require a restart. */
 const liveSections = new Set([
   'tariff',
   'price',
@@ -31,18 +30,18 @@ const liveKeys = new Set([
   'site.time_zone',
 ])
 
-/** Whether a running node takes over a new value of `section.key`. */
+/** Returns whether a reload applies a new value of `section.key`. */
 export function countsAtOnce(path: string): boolean {
   return liveSections.has(path.split('.', 1)[0]!) || liveKeys.has(path)
 }
 
 export interface ConfigChanges {
-  /** Such as `market.window`. */
+  /** Key paths, such as `market.window`. */
   readonly live: readonly string[]
   readonly restart: readonly string[]
 }
 
-/** Both texts were read without a fault. */
+/** Lists the changed keys. Both configs must be valid. */
 export function configChanges(before: string, after: string): ConfigChanges {
   const [old, now] = [valuesOf(before), valuesOf(after)]
   const keys = [...new Set([...old.keys(), ...now.keys()])].toSorted()

@@ -1,8 +1,8 @@
-// The config of a site: `gridnode.toml` in its data directory, read once at start. What it may hold
-// is in schema.ts; init writes it with comments (text.ts).
+// Reads and validates a site's config, `gridnode.toml` in its data directory. schema.ts defines the
+// keys, and text.ts generates the commented file that init writes.
 //
-// Invariants: a config that was read is complete and within its bounds; up to 20 problems are
-// reported at once, each with file, line, key, what was expected and what came; no key is ever
+// Invariants: a parsed config is complete and within its limits. Up to 20 errors are reported
+// together, each with the file, line, key, and the expected and actual value. No key is silently
 // ignored.
 
 import { readFileSync, statSync } from 'node:fs'
@@ -39,45 +39,45 @@ export interface Config {
   readonly site: { readonly name: SiteName }
   readonly network: {
     readonly listen: readonly string[]
-    /** Empty: what we listen on. */
+    /** If empty, the listen addresses are announced. */
     readonly announce: readonly string[]
-    /** Where to look for members whose addresses, as they told them, are not right any more. */
+    /** Additional addresses of members whose announced addresses are out of date. */
     readonly peers: ReadonlyMap<SiteName, readonly string[]>
   }
   readonly api: { readonly socketMode: number }
   readonly console: ConsoleConfig
   readonly scheduler: SchedulerConfig
-  /** Finish what is here and take no new work. */
+  /** Whether the site finishes its current tasks and accepts no new ones. */
   readonly draining: boolean
   readonly tariff: {
     readonly taskMicrocredits: Microcredits
     readonly coreHourMicrocredits: Microcredits
     readonly gibHourMicrocredits: Microcredits
     readonly gpuHourMicrocredits: Microcredits
-    /** Prices rise in proportion to the load from 1000 (idle) to this (full). */
+    /** Prices rise linearly with the load, from 1000 (idle) to this value (full). */
     readonly loadFactorPermilleMax: number
   }
   readonly polling: Polling
   readonly guests: GuestRules | undefined
-  /** The rows that count before the tariff. */
+  /** Price rules that take precedence over the tariff. */
   readonly prices: HostPrices
   readonly market: {
     readonly windowMs: number
     readonly bidValiditySeconds: number
-    /** Of a host, to answer an award. */
+    /** Time allowed for a host to respond to an award. */
     readonly awardWithinSeconds: number
     readonly leaseSeconds: number
     readonly acceptWithinSeconds: number
-    /** How often a host claims for a tranche that still runs. */
+    /** Interval between a host's claims for a running tranche. */
     readonly interimSeconds: number
     readonly exposurePermille: number
     readonly autoAcceptPermille: number
-    /** '' for nobody. */
+    /** '' for none. */
     readonly arbiter: SiteName | ''
     readonly shortlistSites: number
-    /** Tasks taken beyond the free slots, in thousandths of the cores. */
+    /** Tasks accepted beyond the free slots, in thousandths of the core count. */
     readonly queueAheadPermille: number
-    /** The site's own program for prices; '' for none. */
+    /** Path of the pricing program; '' for none. */
     readonly bidder: string
     readonly bidderFails: 'refuse' | 'posted'
     readonly offerHeartbeatMs: number
@@ -90,14 +90,14 @@ export interface Config {
   }
   readonly billing: BillingRules
   readonly ledger: {
-    /** Where the log is served over HTTP for everybody. */
+    /** Address at which the ledger is served publicly over HTTP. */
     readonly listen: ListenAddress | 'off'
-    /** So old are entries before they may be pruned. */
+    /** Minimum age of entries that may be pruned. */
     readonly retentionSeconds: number
     readonly usageRecords: boolean
   }
   readonly notify: {
-    /** Programs; '' for none. */
+    /** Program paths; '' for none. */
     readonly run: string
     readonly mail: string
     readonly mailDomains: readonly string[]
@@ -110,7 +110,7 @@ export interface Config {
     readonly listen: ListenAddress | 'off'
     /** '' for none. */
     readonly tokenFile: string
-    /** So many members have series of their own. */
+    /** Maximum number of members with their own time series. */
     readonly peersMax: number
   }
   readonly attributes: ReadonlyMap<string, string | number>
@@ -119,12 +119,12 @@ export interface Config {
   readonly staging: {
     readonly spoolBytesMax: number
     readonly keepResultsSeconds: number
-    /** Where jobs lie while they run; relative to the data directory. */
+    /** Directory for running jobs, absolute or relative to the data directory. */
     readonly jobsDirectory: string
   }
-  /** Under which local accounts jobs run, and whose of ours may go where. */
+  /** Mapping of jobs to local accounts, and rules for exporting local jobs. */
   readonly accounts: AccountRules & { readonly shared?: boolean | undefined }
-  /** Names by user keys: who may control every job of this site, from any node. */
+  /** Operator names by user key. Operators may control every job of this site from any site. */
   readonly operators: ReadonlyMap<string, string>
   readonly limits: {
     readonly jobsOpenMax: number
@@ -141,43 +141,44 @@ export interface Config {
 export interface ConfigFault {
   /** 1-based. */
   readonly line: number
-  /** Such as `market.window`; empty when the text is no TOML. */
+  /** Key path, such as `market.window`; empty for a TOML syntax error. */
   readonly key: string
   readonly message: string
 }
 
-const faultsShownMax = 20
+const issuesShownMax = 20
 
 export class ConfigProblem extends Problem {
   readonly faults: readonly ConfigFault[]
 
-  constructor(file: string, faults: readonly ConfigFault[]) {
-    const lines = faults
-      .slice(0, faultsShownMax)
+  constructor(file: string, issues: readonly ConfigFault[]) {
+    const lines = issues
+      .slice(0, issuesShownMax)
       .map(
         ({ line, key, message }) =>
           `  ${file}:${line}: ${key === '' ? '' : `${clip(key, 200)}: `}${clip(message, 1_000)}`,
       )
     const count =
-      faults.length > faultsShownMax
-        ? `more than ${faultsShownMax} problems; the first are`
-        : faults.length === 1
-          ? 'a problem'
-          : `${faults.length} problems`
+      issues.length > issuesShownMax
+        ? `more than ${issuesShownMax} errors; the first ${issuesShownMax} are`
+        : issues.length === 1
+          ? '1 error'
+          : `${issues.length} errors`
     super('config', `the config has ${count}:\n${lines.join('\n')}`)
-    this.faults = faults
+    this.faults = issues
   }
 }
 
 const configBytesMax = 1024 * 1024
 
-/** What is expected of the keys that have no default. */
+/** Hints for the required keys, shown when one is missing. */
 const required: Readonly<Record<string, string>> = {
-  'site.name': 'name = "site-a.example", the name that the federation knows this site by',
-  'network.listen': 'listen = ["/ip4/0.0.0.0/tcp/7700"], where other sites can reach this one',
+  'site.name': 'name = "site-a.example", the name of this site in the federation',
+  'network.listen':
+    'listen = ["/ip4/0.0.0.0/tcp/7700"], the addresses on which other sites connect',
 }
 
-/** Cores and three quarters of the memory of this machine. */
+/** Returns this machine's core count and three quarters of its memory. */
 export function localMachine(): Machine {
   const mebibyte = 2 ** 20
   return {
@@ -186,12 +187,12 @@ export function localMachine(): Machine {
   }
 }
 
-/** @throws ConfigProblem with every fault of the file; Problem when it cannot be read. */
+/** @throws ConfigProblem with all errors in the file, or Problem if the file cannot be read. */
 export function readConfig(path: string, machine: Machine = localMachine()): Config {
   return parseConfig(readText(path), path, machine)
 }
 
-/** @throws Problem or ConfigProblem: it is not there, too long or no text */
+/** @throws Problem or ConfigProblem if the file is missing, too large or not UTF-8. */
 export function readText(path: string): string {
   let bytes: Buffer
   try {
@@ -205,47 +206,47 @@ export function readText(path: string): string {
     if (codeOf(cause) === 'ENOENT') {
       throw new Problem(
         'config',
-        `there is no site at ${dirname(path)}; make one with ` +
-          "'gridnode init', or name the right directory with --dir DIR or GRIDNODE_DIR",
+        `no site found at ${dirname(path)}; create one with 'gridnode init', or specify its ` +
+          'directory with --dir DIR or GRIDNODE_DIR',
         cause,
       )
     }
     throw new Problem('config', `cannot read the config ${path}: ${messageOf(cause)}`, cause)
   }
   try {
-    // TOML allows a CR alone nowhere, so it can only be a line end.
+    // TOML never allows a bare CR, so it can only be a line ending.
     return new TextDecoder('utf-8', { fatal: true }).decode(bytes).replaceAll(/\r(?!\n)/g, '\n')
   } catch {
     throw new ConfigProblem(path, [{ line: 1, key: '', message: 'expected UTF-8 text' }])
   }
 }
 
-/** Pure but for `machine`, which is given. */
+/** Parses and validates a config. This function is pure: the caller supplies `machine`. */
 export function parseConfig(text: string, file: string, machine: Machine): Config {
   const tree = parseToml(text, file)
   const lines = tomlLines(text)
   const kind = isTable(tree['scheduler']) ? tree['scheduler']['kind'] : undefined
   const schema = schemaFor(kind, machine)
-  const faults: ConfigFault[] = []
-  const complain = (path: readonly string[], message: string): void => {
-    faults.push({ line: lines.lineOf(path), key: path.join('.'), message })
+  const issues: ConfigFault[] = []
+  const addIssue = (path: readonly string[], message: string): void => {
+    issues.push({ line: lines.lineOf(path), key: path.join('.'), message })
   }
   for (const [path, message] of unknownKeys(tree, kind, machine)) {
-    complain(path, message)
-    if (faults.length > faultsShownMax) break
+    addIssue(path, message)
+    if (issues.length > issuesShownMax) break
   }
   const decoded = v.safeParse(schema, tree)
   if (!decoded.success) {
     for (const issue of decoded.issues) {
       const path = (issue.path ?? []).map((item) => String(item.key))
-      complain(path, messageFor(issue, path))
+      addIssue(path, messageFor(issue, path))
     }
   } else {
-    for (const [path, message] of contradictions(decoded.output)) complain(path, message)
+    for (const [path, message] of contradictions(decoded.output)) addIssue(path, message)
   }
-  if (faults.length > 0) {
-    faults.sort((left, right) => left.line - right.line)
-    throw new ConfigProblem(file, faults)
+  if (issues.length > 0) {
+    issues.sort((left, validKinds) => left.line - validKinds.line)
+    throw new ConfigProblem(file, issues)
   }
   return build((decoded as { output: ConfigRead }).output)
 }
@@ -259,8 +260,8 @@ function parseToml(text: string, file: string): Record<string, unknown> {
     const before = openedBefore(text, error.line)
     const message =
       before === undefined
-        ? `expected TOML, but at column ${error.column}: ${what}`
-        : `this section is in line ${before} already; put its keys together`
+        ? `invalid TOML at column ${error.column}: ${what}`
+        : `this section is already defined on line ${before}; merge the two`
     throw new ConfigProblem(file, [{ line: error.line, key: '', message }])
   }
 }
@@ -272,7 +273,7 @@ function messageFor(issue: v.BaseIssue<unknown>, path: readonly string[]): strin
   return issue.message
 }
 
-/** Every key that no schema names, with what may have been meant. */
+/** Yields every key that no schema defines, with a suggested correction. */
 function* unknownKeys(
   tree: Record<string, unknown>,
   kind: unknown,
@@ -286,7 +287,10 @@ function* unknownKeys(
   const names = [...Object.keys(sections), 'scheduler']
   for (const [section, value] of Object.entries(tree)) {
     if (!names.includes(section)) {
-      yield [[section], `unknown ${isTable(value) ? 'section' : 'key'}${meant(section, names)}`]
+      yield [
+        [section],
+        `unknown ${isTable(value) ? 'section' : 'key'}${suggestion(section, names)}`,
+      ]
       continue
     }
     const known = keysOf(section)
@@ -296,35 +300,39 @@ function* unknownKeys(
       const others = schedulerKinds.filter((one) => schedulerKeys(one, machine).includes(key))
       const elsewhere = names.find((one) => one !== section && keysOf(one)?.includes(key))
       if (section === 'scheduler' && others.length > 0) {
-        const right = others.map((one) => JSON.stringify(one)).join(', ')
+        const validKinds = others.map((one) => JSON.stringify(one)).join(', ')
         const own = schedulerKinds.find((one) => one === kind) ?? 'embedded'
-        yield [[section, key], `only for kind = ${right}, and this is "${own}"`]
+        yield [[section, key], `valid only for kind = ${validKinds}, but kind is "${own}"`]
       } else if (elsewhere !== undefined) {
         yield [[section, key], `unknown key; it belongs in [${elsewhere}]`]
-      } else yield [[section, key], `unknown key${meant(key, known)}`]
+      } else yield [[section, key], `unknown key${suggestion(key, known)}`]
     }
   }
 }
 
-function meant(word: string, candidates: readonly string[]): string {
-  const [best] = nearestFew(word, candidates, 1)
+function suggestion(name: string, candidates: readonly string[]): string {
+  const [best] = nearestFew(name, candidates, 1)
   return best ? `; did you mean ${best}?` : `; expected one of ${candidates.join(', ')}`
 }
 
-/** Values that are right by themselves and wrong together. */
+/** Yields errors for values that are valid individually but conflict with each other. */
 function* contradictions(read: ConfigRead): Iterable<readonly [readonly string[], string]> {
   const { window, bid_validity, offer_heartbeat, offer_validity } = read.market
   if (bid_validity * 1_000 <= window) {
-    const why = 'expected longer than market.window, or no bid of ours could win'
+    const why = "must be longer than market.window, or this site's bids expire before they can win"
     yield [['market', 'bid_validity'], why]
   }
   if (offer_validity * 1_000 <= offer_heartbeat) {
-    const why = 'expected longer than market.offer_heartbeat, or our offers lapse in between'
+    const why =
+      "must be longer than market.offer_heartbeat, or this site's offers expire between heartbeats"
     yield [['market', 'offer_validity'], why]
   }
   const { map, pool } = read.accounts
   if (map.some((rule) => rule.account === 'pool') && pool.length === 0) {
-    yield [['accounts', 'pool'], 'expected names of accounts, as accounts.map gives out the pool']
+    yield [
+      ['accounts', 'pool'],
+      'must list at least one account, because accounts.map uses the pool',
+    ]
   }
   yield* consoleFaults(read)
   yield* queueFaults(read)
@@ -332,7 +340,10 @@ function* contradictions(read: ConfigRead): Iterable<readonly [readonly string[]
   yield* projectFaults(read)
   for (const [site] of read.credit.limits) {
     if (site !== read.site.name) continue
-    yield [['credit', 'limits', site], 'expected another site; a site owes itself nothing']
+    yield [
+      ['credit', 'limits', site],
+      'expected another site; a site has no credit limit with itself',
+    ]
   }
 }
 

@@ -1,5 +1,5 @@
-// The section `[console]` of the config: where the web console is to be had, and what it shows to
-// whom.
+// The `[console]` section of the config: where the web console is served, and what users can see in
+// it.
 
 import * as v from 'valibot'
 import { ok, refuse } from '../../protocol/base/outcome.ts'
@@ -8,68 +8,69 @@ import * as fields from './fields.ts'
 
 const daySeconds = 86_400
 
-/** How much of a job people see who have not handed it in. */
+/** How much of a job is visible to users other than its owner. */
 export type OthersSee = 'summary' | 'none' | 'all'
 
 export interface ConsoleConfig {
-  /** Of console.sock. */
+  /** File mode of console.sock. */
   readonly socketMode: number
-  /** Of the web server before the console; '' without one. */
+  /** URL of the reverse proxy in front of the console; '' for none. */
   readonly url: string
   readonly listen: ListenAddress | 'off'
-  /** Over https; over http it is less. */
+  /** Session lifetime over https. It is shorter over http. */
   readonly staySeconds: number
   readonly others: OthersSee
-  /** Origins of pages that may show the console in a frame. */
+  /** Origins that may embed the console in a frame. */
   readonly frames: readonly string[]
 }
 
-const origins = fields.lines('addresses such as "https://portal.uni.example"', (text) =>
+const origins = fields.lines('origins such as "https://portal.uni.example"', (text) =>
   /^https:\/\/[a-z0-9][a-z0-9.-]{0,252}(:\d{1,5})?$/.test(text)
     ? ok(text)
     : refuse({
         detail:
-          'expected an address without a path, such as "https://portal.uni.example", got ' +
+          'expected an origin without a path, such as "https://portal.uni.example", got ' +
           JSON.stringify(text),
       }),
 )
 
 export const consoleSchema = v.object({
   socket_mode: openKey(
-    'Who may open console.sock. With "0660" also the group of the data directory\'s owner, such ' +
-      'as a web server, which then needs no way to node.sock.',
+    'File mode of console.sock. "0660" also grants access to the group of the data directory\'s ' +
+      'owner, so that a web server can connect without access to node.sock.',
     fields.socketMode(),
-    { otherwise: 'that of api.socket_mode', example: '"0600"' },
+    { otherwise: 'the value of api.socket_mode', example: '"0600"' },
   ),
   url: key(
-    'The address of a web server that shows the web console to everybody, such as ' +
-      '"https://grid.uni.example/". Without it gridnode open brings the console to the browser.',
+    'Public URL of a web server that proxies the web console, such as ' +
+      '"https://grid.uni.example/". If unset, users reach the console with \'gridnode open\'.',
     fields.text(
-      'an address such as "https://grid.uni.example/"',
+      'a URL such as "https://grid.uni.example/"',
       /^(https:\/\/[^\s/?#@]+\/([^\s?#]*\/)?)?$/,
     ),
     '',
   ),
   listen: key(
-    'Where to serve the console over TCP, for a web server that cannot open console.sock. ' +
-      'Everybody on this machine then reaches its first page. Other machines only with url.',
+    'TCP address on which to serve the console, for a web server that cannot use console.sock. ' +
+      'Every user of this machine can then reach the login page. A non-loopback address requires ' +
+      'url.',
     fields.listenAddress(),
     'off',
   ),
   stay: key(
-    'How long a browser stays logged in over https. Over http it is 12 hours at most, and for ' +
-      'an administrator always.',
+    'Lifetime of a browser session over https. Sessions over http and administrator sessions ' +
+      'last at most 12 hours.',
     fields.seconds({ min: 600, max: 366 * daySeconds }),
     '30d',
   ),
   others: key(
-    'What users see of other users\' jobs, in the console and at a shared socket. "summary": ' +
-      'name, state, resources and cost. "all": also scripts, logs and results. "none": nothing.',
+    'Visibility of other users\' jobs, in the console and on a shared socket. "summary": name, ' +
+      'state, resources and cost. "all": also scripts, logs and results. "none": nothing.',
     fields.word('summary', 'none', 'all'),
     'summary',
   ),
   frames: key(
-    'Pages that may show the console within them, such as ["https://portal.uni.example"].',
+    'Origins that may embed the console in a frame, such as ["https://portal.uni.example"].',
     origins,
     [],
   ),
@@ -77,7 +78,7 @@ export const consoleSchema = v.object({
 
 type ConsoleRead = v.InferOutput<typeof consoleSchema>
 
-/** @param apiMode of node.sock */
+/** @param apiMode the file mode of node.sock */
 export function buildConsole(
   { stay, socket_mode: socketMode, ...read }: ConsoleRead,
   apiMode: number,
@@ -93,8 +94,7 @@ export function* consoleFaults({
   if (listen === 'off' || url !== '' || /^(127\.|::1$)/.test(listen.host)) return
   yield [
     ['console', 'listen'],
-    'expected an address of this machine alone, such as ' +
-      '"127.0.0.1:7790". Others need console.url: what logs a browser in must not cross a network ' +
-      'that can read it',
+    'expected a loopback address such as "127.0.0.1:7790"; other addresses require ' +
+      'console.url, because login credentials must not cross a network unencrypted',
   ]
 }

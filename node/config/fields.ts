@@ -1,7 +1,7 @@
-// The kinds of value a config file may hold, as schemas from what TOML gives (integers as bigint)
-// to what the node uses. Each says what it expected and what came; money and sizes without a unit
-// are refused. `key` puts beside a value what its key means, for the reference and for the file
-// that init writes.
+// The value types of the config, as schemas that convert TOML values (with integers as bigint) to
+// what the daemon uses. Errors state the expected and the actual value. Amounts and sizes require a
+// unit. `key` attaches a description, which appears in the reference and in the file that init
+// writes.
 
 import { isIPv4, isIPv6 } from 'node:net'
 import * as v from 'valibot'
@@ -19,46 +19,46 @@ import {
 
 export type Field<T> = v.GenericSchema<unknown, T>
 
-/** What the reference and the file that init writes say of a key. */
+/** Documentation of a key, for the reference and the file that init writes. */
 export interface KeyNotes {
   readonly means: string
-  /** Which values it takes; the bounds alone where it has some. */
+  /** The accepted values; only the range, if the type has one. */
   readonly takes: string
-  /** Its keys are the administrator's own. */
+  /** Set if the administrator chooses the keys of this table. */
   readonly table?: true
-  /** What counts when the key is left out, where the default's own text would not tell. */
+  /** Description of the default, where its literal value would not explain it. */
   readonly otherwise?: string
-  /** As TOML, for a key without a default; of a table a whole line. */
+  /** Example in TOML for a key without a default. For a table it is an entire line. */
   readonly example?: string
 }
 
 type MoreNotes = Pick<KeyNotes, 'otherwise' | 'example'>
 
-/** A key that has to be there, or a section whose keys are the administrator's own. */
-export function wanted<T>(means: string, value: Field<T>, notes: MoreNotes = {}): Field<T> {
-  return v.pipe(value, v.metadata({ means, ...notes })) as Field<T>
+/** Defines a required key, or a section whose keys the administrator chooses. */
+export function wanted<T>(description: string, value: Field<T>, notes: MoreNotes = {}): Field<T> {
+  return v.pipe(value, v.metadata({ means: description, ...notes })) as Field<T>
 }
 
-/** A key with a default, which is written as in the file. */
+/** Defines a key with a default, which is given as it would be written in the file. */
 export function key<T>(
-  means: string,
+  description: string,
   value: Field<T>,
-  byDefault: NonNullable<unknown>,
+  defaultValue: NonNullable<unknown>,
   notes: MoreNotes = {},
 ): Field<T> {
-  return v.optional(wanted(means, value, notes), byDefault) as Field<T>
+  return v.optional(wanted(description, value, notes), defaultValue) as Field<T>
 }
 
-/** A key without a default. */
+/** Defines an optional key without a default. */
 export function openKey<T>(
-  means: string,
+  description: string,
   value: Field<T>,
   notes: Required<MoreNotes>,
 ): Field<T | undefined> {
-  return v.optional(wanted(means, value, notes)) as Field<T | undefined>
+  return v.optional(wanted(description, value, notes)) as Field<T | undefined>
 }
 
-/** `parse` gives the value, or undefined when `input` is not what `expected` says. */
+/** Defines a value type. `parse` returns undefined if `input` does not match `expected`. */
 function field<T>(
   expected: string,
   parse: (input: unknown) => T | undefined,
@@ -76,20 +76,20 @@ function field<T>(
   )
 }
 
-/** What the defaults of the embedded executor are taken from. */
+/** The machine resources from which the embedded executor's defaults are derived. */
 export interface Machine {
   readonly cores: number
   readonly memoryBytes: number
 }
 
-/** A TOML value as a person would write it, cut short. */
+/** Formats a TOML value for an error message, truncating long strings. */
 export function describe(value: unknown): string {
   if (typeof value === 'string') return JSON.stringify(shorten(value))
   if (typeof value === 'bigint' || typeof value === 'boolean') return String(value)
   if (typeof value === 'number') return Number.isInteger(value) ? `${value}.0` : String(value)
   if (Array.isArray(value)) return value.length === 0 ? 'an empty list' : 'a list'
   if (value === undefined) return 'nothing'
-  // TOML has no other objects; no key takes a date.
+  // Dates are the only other objects in TOML, and no key accepts one.
   return isTable(value) ? 'a table' : 'a date'
 }
 
@@ -113,9 +113,9 @@ export function siteName(): Field<SiteName> {
   )
 }
 
-/** '' is nobody. */
+/** A site name, or '' for none. */
 export function siteOrNobody(): Field<SiteName | ''> {
-  return field('the name of a site, such as "c.example", or "" for nobody', (input) =>
+  return field('a site name such as "c.example", or "" for none', (input) =>
     input === '' ? '' : typeof input === 'string' ? parseSiteName(input) : undefined,
   )
 }
@@ -126,7 +126,7 @@ export function text(expected: string, pattern: RegExp): Field<string> {
   )
 }
 
-/** Something else that is written as a text. */
+/** A value that is written as a string and converted by `parse`. */
 export function textAs<T>(expected: string, parse: (text: string) => T | undefined): Field<T> {
   return field(expected, (input) => (typeof input === 'string' ? parse(input) : undefined))
 }
@@ -138,7 +138,7 @@ export function word<const Word extends string>(...words: readonly Word[]): Fiel
 
 export function integer(range: { readonly min: number; readonly max: number }): Field<number> {
   return field(
-    `a whole number from ${range.min} to ${range.max}`,
+    `an integer from ${range.min} to ${range.max}`,
     (input) => {
       if (typeof input === 'number' && !Number.isInteger(input)) return undefined
       if (typeof input !== 'number' && typeof input !== 'bigint') return undefined
@@ -148,11 +148,11 @@ export function integer(range: { readonly min: number; readonly max: number }): 
   )
 }
 
-/** Thousandths from a number such as `1.25`. */
+/** A decimal number such as `1.25`, converted to thousandths. */
 export function permille(range: { readonly min: number; readonly max: number }): Field<number> {
-  const [least, most] = [range.min / 1_000, range.max / 1_000]
+  const [min, max] = [range.min / 1_000, range.max / 1_000]
   return field(
-    `a number from ${least} to ${most} with at most 3 decimals`,
+    `a number from ${min} to ${max} with at most 3 decimals`,
     (input) => {
       if (typeof input !== 'number' && typeof input !== 'bigint') return undefined
       const scaled = Number(input) * 1_000
@@ -160,14 +160,14 @@ export function permille(range: { readonly min: number; readonly max: number }):
       if (!(Math.abs(scaled - rounded) < 1e-6)) return undefined
       return inRange(rounded, range.min, range.max)
     },
-    `${least} to ${most}`,
+    `${min} to ${max}`,
   )
 }
 
 export function seconds(range: { readonly min: number; readonly max: number }): Field<number> {
   const bounds = `${formatDuration(range.min)} to ${formatDuration(range.max)}`
   return field(
-    `a time with its unit such as "10m" or "1h30m", from ${bounds}`,
+    `a duration with a unit, such as "10m" or "1h30m", from ${bounds}`,
     (input) => {
       const value = typeof input === 'string' ? parseDurationSeconds(input) : undefined
       return value === undefined ? undefined : inRange(value, range.min, range.max)
@@ -179,7 +179,7 @@ export function seconds(range: { readonly min: number; readonly max: number }): 
 export function milliseconds(range: { readonly min: number; readonly max: number }): Field<number> {
   const bounds = `${formatMilliseconds(range.min)} to ${formatMilliseconds(range.max)}`
   return field(
-    `a time with its unit such as "500ms" or "2s", from ${bounds}`,
+    `a duration with a unit, such as "500ms" or "2s", from ${bounds}`,
     (input) => {
       if (typeof input !== 'string') return undefined
       const short = /^([0-9]{1,9})\s*ms$/.exec(input.trim())
@@ -198,7 +198,7 @@ function formatMilliseconds(value: number): string {
 export function bytes(range: { readonly min: number; readonly max: number }): Field<number> {
   const bounds = `${formatBytes(range.min)} to ${formatBytes(range.max)}`
   return field(
-    `a size with its unit such as "4GiB", from ${bounds}`,
+    `a size with a unit, such as "4GiB", from ${bounds}`,
     (input) => {
       const value = typeof input === 'string' ? parseBytes(input) : undefined
       return value === undefined ? undefined : inRange(value, range.min, range.max)
@@ -207,7 +207,9 @@ export function bytes(range: { readonly min: number; readonly max: number }): Fi
   )
 }
 
-/** Money; the unit has to be there, so that nobody takes credits for millionths of them. */
+/**
+ * An amount of credits. The unit is required, so that credits are not confused with microcredits.
+ */
 export function credits(max: bigint): Field<Microcredits> {
   return field(
     `an amount such as "12.5 cr", at most ${formatCredits(max)}`,
@@ -222,7 +224,7 @@ export function credits(max: bigint): Field<Microcredits> {
   )
 }
 
-/** The mode of the socket: for the owner, or for the owner's group as well; never for others. */
+/** A socket's file mode: access for the owner and optionally the group, never for others. */
 export function socketMode(): Field<number> {
   return field('"0600" (owner only) or "0660" (owner and group)', (input) =>
     input === '0600' ? 0o600 : input === '0660' ? 0o660 : undefined,
@@ -239,8 +241,10 @@ export function absolutePaths(): Field<readonly string[]> {
   return field('a list of absolute paths such as ["/opt/software"]', (input) => {
     if (!Array.isArray(input) || input.length > 64) return undefined
     const list: readonly unknown[] = input
-    const fits = list.every((one) => typeof one === 'string' && /^\/[^\u0000]{0,4000}$/.test(one))
-    return fits ? (list as readonly string[]) : undefined
+    const isValid = list.every(
+      (one) => typeof one === 'string' && /^\/[^\u0000]{0,4000}$/.test(one),
+    )
+    return isValid ? (list as readonly string[]) : undefined
   })
 }
 
@@ -250,7 +254,7 @@ export interface ListenAddress {
   readonly port: number
 }
 
-/** Where a plain TCP service listens, if it does. */
+/** The listen address of a plain TCP service, or "off". */
 export function listenAddress(): Field<ListenAddress | 'off'> {
   const expected = 'an IP address and a port such as "127.0.0.1:7780" or "[::1]:7780", or "off"'
   return field(expected, (input) => {
@@ -267,48 +271,50 @@ export function flag(): Field<boolean> {
   return field('true or false', (input) => (typeof input === 'boolean' ? input : undefined))
 }
 
-/** Options for a command; each is handed over as one argument. */
+/** Command options. Each is passed as one argument. */
 export function argumentList(): Field<readonly string[]> {
   return field('a list of options such as ["--account=grid"]', (input) => {
     if (!Array.isArray(input) || input.length > 64) return undefined
     const list: readonly unknown[] = input
-    const fits = list.every(
+    const isValid = list.every(
       (one) => typeof one === 'string' && /^--?[^\u0000\n]{1,1000}$/.test(one),
     )
-    return fits ? (list as readonly string[]) : undefined
+    return isValid ? (list as readonly string[]) : undefined
   })
 }
 
-/** A list of texts of one line each. */
+/** A list of single-line strings. */
 export function words(what: string): Field<readonly string[]> {
   return field(`a list of ${what}`, (input) => {
     if (!Array.isArray(input) || input.length > 64) return undefined
     const list: readonly unknown[] = input
-    const fits = list.every((one) => typeof one === 'string' && /^[^\u0000\n]{1,1000}$/.test(one))
-    return fits ? (list as readonly string[]) : undefined
+    const isValid = list.every(
+      (one) => typeof one === 'string' && /^[^\u0000\n]{1,1000}$/.test(one),
+    )
+    return isValid ? (list as readonly string[]) : undefined
   })
 }
 
-/** TCP multiaddrs. A node listens on an IP address and can announce a name too. */
+/** TCP multiaddrs. Listen addresses must be IP addresses; announced ones may also be DNS names. */
 export function addresses(use: 'listen' | 'announce'): Field<readonly string[]> {
   const examples =
     use === 'listen'
       ? '"/ip4/0.0.0.0/tcp/7700" or "/ip6/::/tcp/7700"'
       : '"/dns/site-a.example/tcp/7700" or "/ip4/192.0.2.7/tcp/7700"'
-  const least = use === 'listen' ? 1 : 0
+  const min = use === 'listen' ? 1 : 0
   return v.pipe(
     v.unknown(),
     v.rawTransform(({ dataset, addIssue, NEVER }) => {
       const input = dataset.value
       const expected = `expected a list of at most 16 addresses such as ${examples}`
-      if (!Array.isArray(input) || input.length < least || input.length > 16) {
+      if (!Array.isArray(input) || input.length < min || input.length > 16) {
         addIssue({ message: `${expected}, got ${describe(input)}` })
         return NEVER
       }
       const list: readonly unknown[] = input
-      const wrong = list.find((one) => typeof one !== 'string' || !isAddress(one, use))
-      if (wrong === undefined) return input as string[]
-      addIssue({ message: `${expected}, got ${describe(wrong)} in the list` })
+      const invalid = list.find((one) => typeof one !== 'string' || !isAddress(one, use))
+      if (invalid === undefined) return input as string[]
+      addIssue({ message: `${expected}, got ${describe(invalid)} in the list` })
       return NEVER
     }),
     v.metadata({ takes: `a list of addresses such as ${examples}` }),
@@ -327,7 +333,7 @@ function isAddress(text: string, use: 'listen' | 'announce'): boolean {
 
 const linesMax = 10_000
 
-/** A list of lines that `parse` reads one by one. */
+/** A list of strings, each converted by `parse`. */
 export function lines<T>(
   what: string,
   parse: (line: string) => Outcome<T, { readonly detail: string }>,
@@ -360,14 +366,14 @@ export function lines<T>(
   )
 }
 
-/** TOML reads `b.example` without quotes as the key `example` of the table `b`. */
-const quotingHint = '; a name with a dot needs quotes, as in "a.b"'
+/** TOML parses an unquoted `b.example` as the key `example` of the table `b`. */
+const quotingHint = '; a name that contains a dot must be quoted, as in "a.b"'
 
-function placeIn(input: Record<string, unknown>, key: string): v.IssuePathItem {
+function pathItem(input: Record<string, unknown>, key: string): v.IssuePathItem {
   return { type: 'object', origin: 'value', input, key, value: input[key] }
 }
 
-/** A section of its own, such as `[queue.NAME]`; each fault is said of the key that it is about. */
+/** A named section such as `[queue.NAME]`. Each error is attributed to the key that caused it. */
 export function section<const Entries extends v.ObjectEntries>(
   title: string,
   schema: v.StrictObjectSchema<Entries, undefined>,
@@ -390,14 +396,14 @@ export function section<const Entries extends v.ObjectEntries>(
           type === 'strict_object' && !keys.includes(name)
             ? `unknown key; expected one of ${keys.join(', ')}${hint}`
             : message
-        addIssue({ message: what, path: [placeIn(input, name)] })
+        addIssue({ message: what, path: [pathItem(input, name)] })
       }
       return NEVER
     }),
   )
 }
 
-/** A table of the user's own keys, every value of one kind. */
+/** A table with user-defined keys whose values all have the same type. */
 export function tableOf<T>(
   what: string,
   key: {
@@ -425,17 +431,21 @@ export function tableOf<T>(
       }
       const entries: [string, T][] = []
       let failed = false
-      const complain = (name: string, message: string, inner: readonly v.IssuePathItem[]): void => {
+      const reportIssue = (
+        name: string,
+        message: string,
+        inner: readonly v.IssuePathItem[],
+      ): void => {
         failed = true
-        addIssue({ message, path: [placeIn(input, name), ...inner] })
+        addIssue({ message, path: [pathItem(input, name), ...inner] })
       }
       for (const name of keys) {
-        if (!key.ok(name)) complain(name, `expected ${key.expected} as the key`, [])
+        if (!key.ok(name)) reportIssue(name, `expected ${key.expected} as the key`, [])
         const decoded = v.safeParse(value, input[name])
         if (decoded.success) entries.push([name, decoded.output])
         for (const { message, path } of decoded.issues ?? []) {
           const hint = !path && isTable(input[name]) ? quotingHint : ''
-          complain(name, message + hint, path ?? [])
+          reportIssue(name, message + hint, path ?? [])
         }
       }
       return failed ? NEVER : entries
@@ -445,7 +455,7 @@ export function tableOf<T>(
 }
 
 export function attributeValue(): Field<string | number> {
-  return field('a text of at most 256 bytes or a whole number from 0', (input) => {
+  return field('a string of at most 256 bytes or a non-negative integer', (input) => {
     if (typeof input === 'string') return Buffer.byteLength(input) <= 256 ? input : undefined
     if (typeof input !== 'bigint') return undefined
     return inRange(Number(input), 0, Number.MAX_SAFE_INTEGER)

@@ -1,4 +1,4 @@
-// Decides which addresses receive the mail about a job, by `notify.mail_domains`.
+// Determines which addresses receive mail about a job, according to `notify.mail_domains`.
 
 export interface Recipients {
   readonly accepted: readonly string[]

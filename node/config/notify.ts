@@ -1,4 +1,5 @@
-// The section `[notify]` of the config: who is told of what happens, and by which programs.
+// The `[notify]` section of the config: the recipients of notifications, and the programs that
+// deliver them.
 
 import * as v from 'valibot'
 import { ok, refuse } from '../../protocol/base/outcome.ts'
@@ -22,40 +23,42 @@ const addresses = fields.lines('mail addresses', (text) =>
 
 export const notifySchema = v.object({
   run: key(
-    'A program that is given each message, a line of JSON on its standard input. It has 30 ' +
-      's. If it does not end with 0, it gets the message again.',
+    'Program to run for each notification, which it receives as one line of JSON on standard ' +
+      'input. The timeout is 30 seconds. If it exits with a non-zero status, delivery is retried.',
     program(),
     '',
   ),
   mail: key(
-    'The program that sends mail, such as "/usr/sbin/sendmail". It gets -i and the address, and ' +
-      'the message on its standard input.',
+    'Program used to send mail, such as "/usr/sbin/sendmail". It is called with -i and the ' +
+      "recipient's address, and receives the message on standard input.",
     program(),
     '',
   ),
   from: key(
-    'The sender address of mail.',
+    'Sender address of outgoing mail.',
     fields.textAs('a mail address, or ""', (text) =>
       text === '' || mailAddress.test(text) ? text : undefined,
     ),
     '',
-    { otherwise: 'gridnode@ and the first of mail_domains, or else the site name' },
+    { otherwise: 'gridnode@ followed by the first of mail_domains, or else by the site name' },
   ),
   mail_domains: key(
-    "Owners of jobs get mail only in these domains. Who names no address has the user's name " +
-      'in the first.',
+    'Domains in which job owners may receive mail. If a job specifies no address, mail is sent ' +
+      'to the user name at the first domain.',
     domains,
     [],
   ),
   site: key(
-    'Addresses that are told what gridnode health finds, after 5 minutes and when it is over.',
+    "Addresses to notify of problems found by 'gridnode health', once a problem has lasted 5 " +
+      'minutes and again when it is resolved.',
     addresses,
     [],
   ),
   backup_age: key(
-    'The health check warns when the last backup is older, or when a site with peers is ' +
-      'older and has none. Set "off" if the site is not backed up by gridnode backup.',
-    fields.textAs('a time with its unit such as "2d", or "off"', (text) =>
+    'Maximum age of the last backup before the health check warns. It also warns if a site ' +
+      'with peers is older than this and has no backup. Set to "off" if the site is not backed ' +
+      "up with 'gridnode backup'.",
+    fields.textAs('a duration with a unit, such as "2d", or "off"', (text) =>
       text === 'off' ? text : parseDurationSeconds(text) || undefined,
     ),
     '2d',

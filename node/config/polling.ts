@@ -4,11 +4,11 @@ import * as fields from './fields.ts'
 import { key } from './fields.ts'
 
 export interface Polling {
-  /** Between queries of our tasks just after a change. */
+  /** Interval between task queries just after a change. */
   readonly busyMs: number
-  /** Between queries of our tasks while nothing changes. */
+  /** Interval between task queries while nothing changes. */
   readonly tasksMs: number
-  /** Between queries of the capacity while nothing changes. */
+  /** Interval between capacity queries while nothing changes. */
   readonly capacityMs: number
 }
 
@@ -16,20 +16,20 @@ const interval = (): fields.Field<number> => fields.seconds({ min: 1, max: 600 }
 
 export const pollingKeys = {
   poll_interval: key(
-    "How often the scheduler is queried for this site's tasks while none starts or ends. Starts " +
-      "and ends are seen at once, in the task's directory.",
+    "Interval at which the scheduler is queried for this site's tasks while none starts or " +
+      "finishes. Starts and completions are detected immediately through the task's directory.",
     interval(),
     '30s',
   ),
   capacity_interval: key(
-    'How often the scheduler is queried for nodes, licenses and the queue length while no task ' +
-      'of this site starts or ends.',
+    'Interval at which the scheduler is queried for nodes, licenses and the queue length while ' +
+      'no task of this site starts or finishes.',
     interval(),
     '30s',
   ),
 }
 
-/** The embedded executor has neither key: a query costs it nothing. */
+/** The embedded executor has neither key, because querying it is cheap. */
 export function buildPolling(read: {
   readonly poll_interval?: number
   readonly capacity_interval?: number

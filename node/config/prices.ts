@@ -1,5 +1,5 @@
-// What other sites may have here, and for how much: the price list, `[price.NAME]` for each row
-// before `[tariff]`, and `[guests]`.
+// The config sections for guest jobs: the price list (`[price.NAME]` rules, which take precedence
+// over `[tariff]`) and the limits in `[guests]`.
 
 import * as v from 'valibot'
 import { encode } from '../../protocol/base/encoding.ts'
@@ -25,86 +25,92 @@ const mebibyte = 2 ** 20
 const asTariff = { otherwise: 'as in [tariff]' }
 const amount = (): fields.Field<Microcredits> => fields.credits(microcreditsMax)
 
-const homes = fields.lines('names of sites', (text) => {
+const homes = fields.lines('site names', (text) => {
   const site = parseSiteName(text)
   return site
     ? ok(site)
     : refuse({
-        detail: `expected the name of a site, got ${JSON.stringify(text)}`,
+        detail: `expected a site name, got ${JSON.stringify(text)}`,
       })
 })
 
 export const priceSchema = v.strictObject({
   hours: key(
-    'When it counts, such as "mon-fri 18:00-08:00" or "sat,sun", in site.time_zone.',
+    'Hours during which this price applies, such as "mon-fri 18:00-08:00" or "sat,sun", in ' +
+      'site.time_zone.',
     hoursField(),
     [],
     { otherwise: 'always' },
   ),
   whole_walltime: key(
-    'Only for tasks whose whole walltime lies in these hours. Otherwise the time of the bid ' +
-      'decides, however long the task runs.',
+    'If true, this price applies only to tasks whose entire walltime falls within hours. ' +
+      'Otherwise the time of the bid decides, regardless of how long the task runs.',
     fields.flag(),
     false,
   ),
-  homes: key('The sites whose jobs it is for.', homes, [], { otherwise: 'all sites' }),
+  homes: key('Sites to whose jobs this price applies.', homes, [], { otherwise: 'all sites' }),
   gpus: openKey(
-    'Only for tasks with graphics processors (true) or without (false).',
+    'Restricts this price to tasks with GPUs (true) or without GPUs (false).',
     fields.flag(),
     { otherwise: 'both', example: 'true' },
   ),
   memory_min: openKey(
-    'Only for tasks that ask for so much memory.',
+    'Restricts this price to tasks that request at least this much memory.',
     fields.bytes({ min: mebibyte, max: 2 ** 52 }),
     { otherwise: 'any', example: '"256GiB"' },
   ),
   cores_min: openKey(
-    'Only for tasks that ask for so many cores.',
+    'Restricts this price to tasks that request at least this many cores.',
     fields.integer({ min: 1, max: 65_536 }),
     { otherwise: 'any', example: '32' },
   ),
   walltime_max: openKey(
-    'Only for tasks that ask for at most so much time.',
+    'Restricts this price to tasks that request at most this walltime.',
     fields.seconds({ min: 1, max: yearSeconds }),
     { otherwise: 'any', example: '"1h"' },
   ),
   queue: openKey(
-    "A queue of this site's own scheduler: tasks at this price run there. It is for what a node " +
-      'of that queue can take. Not with the embedded executor and HTCondor.',
-    fields.text('the name of a queue', /^[A-Za-z0-9._@-]{1,64}$/),
-    { otherwise: 'where tasks go that pay by [tariff]', example: '"bigmem"' },
+    'Queue of the local scheduler in which tasks at this price run. The price then applies ' +
+      'only to tasks that fit on a node of that queue. Not supported with the embedded executor ' +
+      'or HTCondor.',
+    fields.text('a queue name', /^[A-Za-z0-9._@-]{1,64}$/),
+    { otherwise: 'the queue used for tasks priced by [tariff]', example: '"bigmem"' },
   ),
-  task: openKey('What a task pays for its start.', amount(), { ...asTariff, example: '"0 cr"' }),
-  core_hour: openKey('What it pays for an hour of a core.', amount(), {
+  task: openKey('Fixed price per task started.', amount(), { ...asTariff, example: '"0 cr"' }),
+  core_hour: openKey('Price per core-hour.', amount(), {
     ...asTariff,
     example: '"1 cr"',
   }),
-  gib_hour: openKey('What it pays for an hour of a GiB of memory.', amount(), {
+  gib_hour: openKey('Price per GiB-hour of memory.', amount(), {
     ...asTariff,
     example: '"0 cr"',
   }),
-  gpu_hour: openKey('What it pays for an hour of a graphics processor.', amount(), {
+  gpu_hour: openKey('Price per GPU-hour.', amount(), {
     ...asTariff,
     example: '"12 cr"',
   }),
   load_factor_max: openKey(
-    'So many times that when the site is full.',
+    'Factor by which these prices are multiplied at full load.',
     fields.permille({ min: 1_000, max: 1_000_000 }),
     { ...asTariff, example: '1' },
   ),
 })
 
-/** More than a list may have: then all of its names are looked at, and the number is said. */
+/**
+ * Deliberately above the row limit, so that an oversized list is still validated and its row count
+ * reported.
+ */
 const namesRead = 1_000
 
 export const priceSections = {
   price: wanted(
-    'The price list: prices for certain hours, sites or tasks, each with a section [price.NAME]. ' +
-      'The first that matches counts, in the order of the file, and else [tariff].',
+    'Price list: prices for specific hours, sites or tasks, each defined in a [price.NAME] ' +
+      'section. The first matching section in the file applies. If none matches, [tariff] ' +
+      'applies.',
     fields.tableOf(
       'prices',
       {
-        expected: 'a name of a-z, 0-9 and - that begins with a letter',
+        expected: 'a name of a-z, 0-9 and - that starts with a letter',
         max: namesRead,
         limit: priceLimits.rows,
         ok: (one) => priceNamePattern.test(one),
@@ -116,14 +122,14 @@ export const priceSections = {
 
 export const guestsSection = v.object({
   hours: key(
-    'When jobs of other sites may run here, such as "mon-fri 18:00-08:00", in site.time_zone. ' +
-      'Only tasks whose whole walltime ends in time are taken.',
+    'Hours during which guest jobs may run, such as "mon-fri 18:00-08:00", in site.time_zone. ' +
+      'A task is accepted only if its entire walltime falls within these hours.',
     hoursField(),
     [],
     { otherwise: 'always' },
   ),
   cores: key(
-    'On how many cores, all of them together. 0: no limit.',
+    'Maximum number of cores used by all guest jobs together. 0 means no limit.',
     fields.integer({ min: 0, max: 10_000_000 }),
     0,
   ),
@@ -133,7 +139,7 @@ export interface GuestsRead extends ZoneRead {
   readonly guests: v.InferOutput<typeof guestsSection>
 }
 
-/** Undefined: they may always run, on all cores. */
+/** Returns undefined if guest jobs may run at any time on all cores. */
 export function buildGuests(read: GuestsRead): GuestRules | undefined {
   const { hours, cores } = read.guests
   if (hours.length === 0 && cores === 0) return undefined
@@ -154,7 +160,7 @@ export interface PricesRead extends ZoneRead {
   }
 }
 
-/** The rows before `[tariff]`, which is the last. */
+/** Builds the price rules that precede `[tariff]`, which is the fallback. */
 export function buildPrices({ price, tariff, ...zone }: Omit<PricesRead, 'scheduler'>): HostPrices {
   const { offsetMinutes, offsetChanges, timeZone } = buildZone(zone)
   return {
@@ -165,7 +171,7 @@ export function buildPrices({ price, tariff, ...zone }: Omit<PricesRead, 'schedu
   }
 }
 
-/** Queues of the local scheduler that rows name. */
+/** Returns the local scheduler queues that the price rules name. */
 export function queuesIn({ rows }: HostPrices): readonly string[] {
   return [...new Set(rows.flatMap(({ queue }) => queue ?? []))]
 }
@@ -195,12 +201,12 @@ const withoutQueues: Partial<Record<SchedulerKind, string>> = {
   htcondor: 'HTCondor',
 }
 
-/** What is wrong with rows that are each right by themselves. */
+/** Yields the price list errors that the schemas of individual keys cannot detect. */
 export function* priceFaults(read: PricesRead): Iterable<readonly [readonly string[], string]> {
   const { rows, hoursPerRow, homesPerRow, bytes } = priceLimits
   for (const [name, row] of read.price) {
     if (name === otherwiseName) {
-      yield [['price', name], 'this name is that of [tariff]; choose another']
+      yield [['price', name], 'this name is reserved for [tariff]; choose another']
     }
     if (row.whole_walltime && row.hours.length === 0) {
       yield [['price', name, 'whole_walltime'], 'this key requires hours in the same section']
@@ -209,22 +215,23 @@ export function* priceFaults(read: PricesRead): Iterable<readonly [readonly stri
     if (row.queue !== undefined && noQueues !== undefined) {
       yield [['price', name, 'queue'], `${noQueues} has no queues`]
     }
-    for (const [what, most] of [
+    for (const [what, max] of [
       ['hours', hoursPerRow],
       ['homes', homesPerRow],
     ] as const) {
-      if (row[what].length <= most) continue
-      yield [['price', name, what], `expected at most ${most}, got ${row[what].length}`]
+      if (row[what].length <= max) continue
+      yield [['price', name, what], `expected at most ${max}, got ${row[what].length}`]
     }
   }
   const count = read.price.length
-  if (count > rows) return void (yield [['price'], `${count} rows, at most ${rows}`])
+  if (count > rows)
+    return void (yield [['price'], `${count} prices are defined, but the limit is ${rows}`])
   const { offset_minutes, rows: built } = buildPrices(read)
   const size = Buffer.byteLength(encode(unshape({ offset_minutes, rows: built })))
   if (size <= bytes) return
   yield [
     ['price'],
-    `the list takes ${formatBytes(size)} in offers, at most ` +
-      `${formatBytes(bytes)}; give rows shorter names or fewer homes`,
+    `the price list takes ${formatBytes(size)} in an offer, but the limit is ` +
+      `${formatBytes(bytes)}; use shorter names or fewer homes`,
   ]
 }

@@ -1,4 +1,5 @@
-// The queues in the config: `[queues]` for all of them, `[queue.NAME]` for each.
+// The queue sections of the config: `[queues]` for common settings and `[queue.NAME]` for each
+// queue.
 
 import * as v from 'valibot'
 import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
@@ -10,15 +11,15 @@ import { key, openKey, wanted } from './fields.ts'
 import { parseOffset, zoneNamed, type NamedZone } from './time-zone.ts'
 
 const yearSeconds = 366 * 86_400
-const count = (means: string, max: number): fields.Field<number> =>
-  key(`${means} 0: no limit.`, fields.integer({ min: 0, max }), 0)
+const count = (description: string, max: number): fields.Field<number> =>
+  key(`${description} 0 means no limit.`, fields.integer({ min: 0, max }), 0)
 const points = (): fields.Field<number> => fields.integer({ min: -1_000_000, max: 1_000_000 })
 const namePattern = /^[A-Za-z0-9._-]{1,63}$/
 
 function parseAccess(text: string): Outcome<string, { readonly detail: string }> {
   const [, project, user = ''] = /^-?(?:project:(.*)|(.*))$/s.exec(text) ?? []
   if (project === undefined ? userPattern.test(user) : projectPattern.test(project)) return ok(text)
-  const form = 'expected a user, project:NAME or *, with - in front for not those'
+  const form = 'expected a user, project:NAME or *, optionally prefixed with - to deny access'
   return refuse({ detail: `${form}, got ${JSON.stringify(text)}` })
 }
 
@@ -34,9 +35,9 @@ export function hoursField(): fields.Field<readonly HoursPart[]> {
 }
 
 export const timeZoneKey = key(
-  'The time zone of the hours of queues, prices and guests, with its daylight saving. ' +
-    "'gridnode init' sets the zone of the machine.",
-  fields.textAs('the name of a time zone such as "Europe/Berlin"', zoneNamed),
+  'Time zone of the hours of queues, prices and guests. Daylight saving time is observed. ' +
+    "'gridnode init' sets it to the machine's time zone.",
+  fields.textAs('a time zone name such as "Europe/Berlin"', zoneNamed),
   'UTC',
 )
 
@@ -45,31 +46,35 @@ export interface ZoneRead {
   readonly queues: { readonly utc_offset?: number | undefined }
 }
 
-/** The zone of all hours in the config. */
+/** Returns the time zone of all hours in the config. */
 export function buildZone({ site, queues }: ZoneRead): NamedZone {
   return queues.utc_offset === undefined ? site.time_zone : { offsetMinutes: queues.utc_offset }
 }
 
 export const queueSchema = v.strictObject({
   access: key(
-    'Who may use it, by the first that matches: a user, project:NAME or *; with - in front: not ' +
-      'those.',
+    'Users who may submit to this queue. Each entry is a user, project:NAME or *; a leading - ' +
+      'denies access. The first matching entry applies.',
     fields.lines('users', parseAccess),
     ['*'],
   ),
-  priority: key('Points of its jobs.', points(), 0),
-  jobs: count('Jobs that may be open at once. Beyond it a submission is refused.', 1_000_000),
-  jobs_per_user: count('The same for each user.', 1_000_000),
-  tasks: count('Tasks that hosts may have at once, here or elsewhere.', 10_000_000),
-  tasks_per_user: count('The same for each user.', 10_000_000),
-  tasks_per_job: count('The same for each job.', 10_000_000),
-  cores_per_task: count('The most cores of a task.', 65_536),
-  walltime: openKey('The longest walltime.', fields.seconds({ min: 1, max: yearSeconds }), {
+  priority: key('Priority points given to jobs in this queue.', points(), 0),
+  jobs: count(
+    'Maximum number of open jobs in this queue. Further submissions are rejected.',
+    1_000_000,
+  ),
+  jobs_per_user: count('Maximum number of open jobs per user.', 1_000_000),
+  tasks: count('Maximum number of tasks placed at one time, at this site and others.', 10_000_000),
+  tasks_per_user: count('Maximum number of tasks placed at one time per user.', 10_000_000),
+  tasks_per_job: count('Maximum number of tasks placed at one time per job.', 10_000_000),
+  cores_per_task: count('Maximum number of cores per task.', 65_536),
+  walltime: openKey('Maximum walltime of a task.', fields.seconds({ min: 1, max: yearSeconds }), {
     otherwise: 'no limit',
     example: '"12h"',
   }),
   hours: key(
-    'When its tasks are placed, such as "mon-fri 18:00-08:00" or "sat,sun", in site.time_zone.',
+    'Hours during which tasks of this queue are placed, such as "mon-fri 18:00-08:00" or ' +
+      '"sat,sun", in site.time_zone.',
     hoursField(),
     [],
     { otherwise: 'always' },
@@ -79,47 +84,48 @@ export const queueSchema = v.strictObject({
 export const queuesSections = {
   queues: v.object({
     default: key(
-      'The queue of jobs that name none.',
-      fields.text('the name of a queue', namePattern),
+      'Queue for jobs that do not specify one.',
+      fields.text('a queue name', namePattern),
       'normal',
     ),
     age_points: key(
-      'Points for each hour that a job waits, for at most a week.',
+      'Priority points that a job gains per hour of waiting, for at most one week.',
       fields.integer({ min: 0, max: 1_000_000 }),
       10,
     ),
     fair_points: key(
-      'Points that an owner loses who has used everything lately; others lose their share of them.',
+      'Fair-share weight: priority points deducted from a user who accounts for all recent ' +
+        'usage. Other users lose points in proportion to their share.',
       fields.integer({ min: 0, max: 1_000_000 }),
       0,
     ),
     fair_half_life: key(
-      'After so long what an owner used counts half.',
+      'Half-life of past usage in the fair-share calculation.',
       fields.seconds({ min: 60, max: yearSeconds }),
       '7d',
     ),
     urgent: key(
-      'While a job waits whose queue and owner have so many points, no other job is placed. 0: ' +
-        'never.',
+      'Priority threshold for urgent jobs. While a job is pending whose queue and owner points ' +
+        'reach this value, no other job is placed. 0 disables this.',
       fields.integer({ min: 0, max: 2_000_000 }),
       0,
     ),
     urgent_for: key(
-      'How long an urgent job that gets nowhere keeps the others back.',
+      'Maximum time for which an urgent job that makes no progress blocks other jobs.',
       fields.seconds({ min: 1, max: yearSeconds }),
       '10m',
     ),
     utc_offset: openKey(
-      'A fixed offset for all hours, without daylight saving. It overrides site.time_zone.',
-      fields.textAs('an offset such as "+01:00" (names belong in site.time_zone)', parseOffset),
+      'Fixed UTC offset for all hours, without daylight saving time. Overrides site.time_zone.',
+      fields.textAs('an offset such as "+01:00" (use site.time_zone for a zone name)', parseOffset),
       { otherwise: 'as in site.time_zone', example: '"+00:00"' },
     ),
     owners: key(
-      'Points of single users.',
+      'Priority points of individual users.',
       fields.tableOf(
         'owners',
         {
-          expected: 'the name of a user',
+          expected: 'a user name',
           ok: (one) => /^[A-Za-z0-9._-]{1,64}$/.test(one),
           max: 10_000,
         },
@@ -130,12 +136,12 @@ export const queuesSections = {
     ),
   }),
   queue: wanted(
-    "Queues of this site's own jobs, each with a section [queue.NAME]. Without any all jobs are " +
-      'equal and the oldest goes first.',
+    "Queues for this site's own jobs, each defined in a [queue.NAME] section. If there are " +
+      'none, all jobs have equal priority and are placed in submission order.',
     fields.tableOf(
       'queues',
       {
-        expected: 'the name of a queue',
+        expected: 'a queue name',
         ok: (one) => namePattern.test(one),
         max: 1_000,
       },
@@ -149,7 +155,7 @@ interface QueuesRead extends ZoneRead {
   readonly queue: readonly (readonly [string, v.InferOutput<typeof queueSchema>])[]
 }
 
-/** Undefined where no queue is set up: then all jobs are equal. */
+/** Returns undefined if no queue is configured, in which case all jobs have equal priority. */
 export function buildQueues({ site, queues, queue }: QueuesRead): QueueRules | undefined {
   if (queue.length === 0) return undefined
   return {
@@ -177,7 +183,7 @@ export function buildQueues({ site, queues, queue }: QueuesRead): QueueRules | u
   }
 }
 
-/** What is wrong with queues that are each right by themselves. */
+/** Yields an error if the default queue is not defined. */
 export function* queueFaults({
   queues,
   queue,

@@ -1,5 +1,5 @@
-// Every key of the config as people are told of it: its meaning, values and default, from the
-// schemas that read the config. `gridnode help config` prints it.
+// Generates the documentation of every config key (description, values and default) from the
+// schemas that parse the config. `gridnode help config` prints it.
 
 import * as v from 'valibot'
 import { countsAtOnce } from './changes.ts'
@@ -12,17 +12,17 @@ import { projectSchema, userSchema } from './users.ts'
 
 export interface ConfigKey extends KeyNotes {
   readonly section: string
-  /** '' for a section whose keys are the administrator's own. */
+  /** '' for a section whose keys the administrator chooses. */
   readonly name: string
-  /** As TOML; undefined: it has none. */
+  /** The default in TOML, or undefined if there is none. */
   readonly byDefault: string | undefined
-  /** Schedulers that have this key; all when left out. */
+  /** Schedulers that support this key; absent if all do. */
   readonly kinds?: readonly SchedulerKind[]
-  /** Whether `gridnode reload` changes it while the node runs. */
+  /** Whether `gridnode reload` applies a change without a restart. */
   readonly live: boolean
 }
 
-/** For texts that tell no defaults of a machine. */
+/** Placeholder for documentation that shows no machine-specific defaults. */
 const anyMachine: Machine = { cores: 1, memoryBytes: 2 ** 30 }
 
 /** Sections whose tables the administrator names, such as `[queue.NAME]`. */
@@ -33,7 +33,10 @@ const named: Readonly<Record<string, v.GenericSchema>> = {
   project: projectSchema,
 }
 
-/** In the order of the file that init writes; those of a queue in the section `queue.NAME`. */
+/**
+ * Returns all keys in the order of the file that init writes. The keys of a named table are in a
+ * section such as `queue.NAME`.
+ */
 export function configKeys(machine: Machine = anyMachine): readonly ConfigKey[] {
   const keys = new Map<string, ConfigKey>()
   const kindsOf = new Map<string, SchedulerKind[]>()
@@ -76,16 +79,16 @@ function keyOf(section: string, name: string, schema: v.GenericSchema): ConfigKe
   }
 }
 
-/** What of a section `gridnode reload` changes, as a sentence. */
+/** Returns a sentence that states when changes to these keys take effect. */
 export function reloadText(keys: readonly ConfigKey[]): string {
   const live = keys.filter((key) => key.live).map(({ name }) => name)
-  if (live.length === 0) return 'A change counts from the next start of the node.'
-  if (live.length === keys.length) return "A change counts from 'gridnode reload' on."
+  if (live.length === 0) return 'Changes take effect after a restart.'
+  if (live.length === keys.length) return "Changes take effect on 'gridnode reload'."
   const names = live.join(' and ')
-  return `A change of ${names} counts from 'gridnode reload' on, others from the next start.`
+  return `Changes to ${names} take effect on 'gridnode reload', others after a restart.`
 }
 
-/** All keys by section, for a terminal. */
+/** Formats all keys by section for a terminal. */
 export function configHelp(): string {
   const parts = ['Keys of gridnode.toml', configFormat]
   for (const [section, keys] of Map.groupBy(configKeys(), (key) => key.section)) {
@@ -100,18 +103,18 @@ export function configHelp(): string {
 }
 
 export const configFormat =
-  'Times carry a unit ("90s", "1h30m", "200ms"), sizes too ("4GiB"), and so does money ("12.5 cr").'
+  'Durations ("90s", "1h30m", "200ms"), sizes ("4GiB") and amounts ("12.5 cr") require a unit.'
 
-/** What counts when the key is left out; '' for a table, which is then empty. */
+/** Describes the default of a key. Returns '' for a table, which is empty by default. */
 export function defaultText({ otherwise, byDefault, table }: ConfigKey): string {
   return table
     ? ''
     : byDefault === undefined && otherwise === undefined
-      ? 'has to be there'
+      ? 'required'
       : `default ${otherwise ?? byDefault}`
 }
 
-/** Lines of at most `columns`, each after `margin`. */
+/** Wraps text to at most `columns`, prefixing each line with `margin`. */
 export function wrapped(text: string, margin: string, columns: number): string {
   const lines: string[] = []
   let line = ''
@@ -124,8 +127,8 @@ export function wrapped(text: string, margin: string, columns: number): string {
   return [...lines, line].map((one) => `${margin}${one}\n`).join('')
 }
 
-/** Schedulers that have the key, as `slurm, lsf`; '' for all. */
+/** Lists the schedulers that support the key, such as `slurm, lsf`. Returns '' if all do. */
 export function kindsText({ kinds }: ConfigKey): string {
   if (kinds === undefined) return ''
-  return kinds.length === schedulerKinds.length - 1 ? 'all but embedded' : kinds.join(', ')
+  return kinds.length === schedulerKinds.length - 1 ? 'all except embedded' : kinds.join(', ')
 }

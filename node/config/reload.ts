@@ -1,5 +1,6 @@
-// `gridnode reload`: the config is read again while the node runs. What is wrong with it is said
-// and changes nothing; what can count at once does, the rest is named.
+// Implements `gridnode reload`, which rereads the config of a running daemon. An invalid config is
+// reported and changes nothing. Otherwise reloadable keys are applied, and keys that require a
+// restart are listed.
 
 import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
@@ -15,20 +16,23 @@ export interface Reloading {
   readonly self: Self
   readonly loop: Loop
   readonly logger: Logger
-  /** Why a config that is right by itself does not do here; undefined when it does. */
+  /** Returns the reason why an otherwise valid config cannot be used here, or undefined. */
   refusal(config: Config): string | undefined
-  /** It counts now, also for what is no part of the loop; but for these keys. */
+  /**
+   * Applies the new config to components outside the loop. Changes to `restartKeys` are not in
+   * effect.
+   */
   taken(config: Config, restartKeys: readonly string[], self: Self): void
 }
 
 export interface Reloaded extends ConfigChanges {
-  /** Programs of the site's own, which were started anew. */
+  /** Site-provided programs that were restarted. */
   readonly programs?: readonly string[]
 }
 
 export type Reload = () => Outcome<Reloaded, { readonly detail: string }>
 
-/** `text` is what the node was started with. */
+/** Creates the reload function. `text` is the config with which the daemon started. */
 export function openReload(parts: Reloading, text: string): Reload {
   const { path, self, loop, logger, refusal, taken } = parts
   let last = text
@@ -39,10 +43,10 @@ export function openReload(parts: Reloading, text: string): Reload {
       const why = refusal(config)
       if (why !== undefined) return refuse({ detail: why })
       if (config.site.name !== self.site) {
-        return refuse({ detail: `a site keeps its name: set site.name back to ${self.site}` })
+        return refuse({ detail: `a site cannot be renamed; set site.name back to ${self.site}` })
       }
       const { live } = configChanges(last, next)
-      // What waits for a start is told again each time.
+      // Keys that await a restart are reported on every reload.
       const { restart } = configChanges(text, next)
       last = next
       const now = { ...self, ...settingsOf(config) }
@@ -56,8 +60,8 @@ export function openReload(parts: Reloading, text: string): Reload {
   }
   return () => {
     const done = reload()
-    if (done.ok) logger.info('the config was read again', { ...done.value })
-    else logger.error('the config has a fault; the old one goes on', { ...done.refusal })
+    if (done.ok) logger.info('config reloaded', { ...done.value })
+    else logger.error('invalid config; the previous config remains in effect', { ...done.refusal })
     return done
   }
 }

@@ -1,4 +1,5 @@
-// The section [scheduler]: its keys depend on its `kind`. A key is told of here and nowhere else.
+// The `[scheduler]` section of the config, whose keys depend on `kind`. This file is the only
+// source of their documentation.
 
 import * as v from 'valibot'
 import type { TaskLimits } from '../scheduler/embedded/isolation.ts'
@@ -16,9 +17,9 @@ export interface EmbeddedConfig {
   readonly cores: number
   readonly memoryBytes: number
   readonly walltimeSecondsMax: number
-  /** `auto`: bubblewrap where it works. */
+  /** `auto` uses bubblewrap if it works on this machine. */
   readonly sandbox: 'auto' | 'bubblewrap' | 'none'
-  /** Directories in those that a sandbox hides, which tasks may read all the same. */
+  /** Directories that tasks may read although the sandbox would otherwise hide them. */
   readonly sandboxShow: readonly string[]
   readonly sandboxView: 'system' | 'all'
   readonly sandboxNetwork: boolean
@@ -29,19 +30,19 @@ export interface EmbeddedConfig {
 /** Runs jobs through Slurm's commands. */
 export interface SlurmConfig {
   readonly kind: 'slurm'
-  /** `SLURM_CONF`; what the commands find by themselves when undefined. */
+  /** `SLURM_CONF`. If undefined, the commands use their default. */
   readonly confPath: string | undefined
-  /** Where sbatch and the others are; the PATH when undefined. */
+  /** Directory of sbatch and the other commands. If undefined, PATH is searched. */
   readonly binDirectory: string | undefined
-  /** The cluster's default when undefined. */
+  /** If undefined, the cluster's default partition is used. */
   readonly partition: string | undefined
-  /** For every sbatch, as they are. */
+  /** Passed unchanged to every sbatch call. */
   readonly extraArguments: readonly string[]
-  /** Whether the cluster ends jobs that use more memory than they asked for. */
+  /** Whether the cluster kills jobs that exceed their requested memory. */
   readonly memoryEnforced: boolean
   /** See `BatchConfig`. */
   readonly worklifeSeconds: number
-  /** Whether jobs may use it on every compute node. */
+  /** Whether jobs can use bubblewrap on every compute node. */
   readonly bubblewrap: boolean
   readonly speedPermille: number
 }
@@ -72,17 +73,19 @@ export type SchedulerKind = (typeof schedulerKinds)[number]
 const yearSeconds = 366 * 86_400
 const tebibyte = 2 ** 40
 
-const kindMeans = 'What runs the jobs: the scheduler that is there, or this machine ("embedded").'
+const kindDescription =
+  'Batch scheduler that runs the jobs. "embedded" runs them directly on this machine.'
 const shared = {
-  kind: wanted(kindMeans, fields.word(...schedulerKinds)),
+  kind: wanted(kindDescription, fields.word(...schedulerKinds)),
   draining: key(
-    "Finish what is here and take no new work, also not from this site's own users.",
+    'If true, the site finishes its current tasks and accepts no new ones, not even from its ' +
+      'own users.',
     fields.flag(),
     false,
   ),
   speed: key(
-    'How fast a core is, against the reference core of 1. Estimates of when a task ends scale ' +
-      'with it and expressions can ask for it. Prices and walltimes do not.',
+    'Speed of one core relative to the reference core (1). It scales completion estimates and ' +
+      'can be used in expressions. It does not affect prices or walltimes.',
     fields.permille({ min: 1, max: 1_000_000 }),
     1,
   ),
@@ -91,122 +94,134 @@ const shared = {
 export function embeddedSchema(machine: Machine) {
   return v.object({
     ...shared,
-    kind: key(kindMeans, fields.word(...schedulerKinds), 'embedded'),
-    cores: key('Cores that jobs may use.', fields.integer({ min: 1, max: 65_536 }), machine.cores, {
-      otherwise: 'all',
-    }),
+    kind: key(kindDescription, fields.word(...schedulerKinds), 'embedded'),
+    cores: key(
+      'Number of cores available to jobs.',
+      fields.integer({ min: 1, max: 65_536 }),
+      machine.cores,
+      {
+        otherwise: 'all',
+      },
+    ),
     memory: key(
-      'Memory that jobs may use.',
+      'Amount of memory available to jobs.',
       fields.bytes({ min: 2 ** 20, max: 1_024 * tebibyte }),
       sizeText(machine.memoryBytes),
-      { otherwise: 'three quarters' },
+      { otherwise: 'three quarters of physical memory' },
     ),
     walltime_max: key(
-      'The longest walltime. \'gridnode init\' sets it to "7d".',
+      'Maximum walltime of a task. \'gridnode init\' sets it to "7d".',
       fields.seconds({ min: 1, max: yearSeconds }),
       '24h',
     ),
     sandbox: key(
-      'What a task sees of this machine. With bubblewrap it sees the system read-only, its own ' +
-        'directory, a /tmp of its own, no home directories and nothing of the node. "auto": so, ' +
-        'if bubblewrap works here. "none": all that its account sees.',
+      'Isolation of tasks from this machine. "bubblewrap": a task sees the system read-only, ' +
+        "its own directory and a private /tmp, but no home directories and none of the daemon's " +
+        'files. "auto": use bubblewrap if it works on this machine. "none": a task can access ' +
+        'everything that its account can.',
       fields.word('auto', 'bubblewrap', 'none'),
       'auto',
     ),
     sandbox_view: key(
-      'Which files a task in the sandbox can read. "system": /usr, /etc, /opt, the usual ' +
-        'software directories such as /apps and /cvmfs, and sandbox_show. "all": also all other ' +
-        "file systems, with any copy of the site's keys there. 'gridnode init' sets \"system\".",
+      'Files that a sandboxed task can read. "system": /usr, /etc, /opt, common software ' +
+        'directories such as /apps and /cvmfs, and sandbox_show. "all": also all other file ' +
+        "systems, including any copy of the site's keys stored there. 'gridnode init' sets it to " +
+        '"system".',
       fields.word('system', 'all'),
       'all',
     ),
     sandbox_show: key(
-      'Directories that the sandbox hides and tasks may read all the same, such as software in ' +
-        '/home.',
+      'Additional directories that sandboxed tasks may read, such as software installed in /home.',
       fields.absolutePaths(),
       [],
     ),
-    sandbox_network: key('Whether a task in the sandbox has a network.', fields.flag(), true),
+    sandbox_network: key('Whether sandboxed tasks have network access.', fields.flag(), true),
     processes_max: key(
-      'How many processes and threads a task may have at once.',
+      'Maximum number of processes and threads per task.',
       fields.integer({ min: 64, max: 4_194_304 }),
       10_000,
     ),
     open_files_max: key(
-      'How many files a process may have open.',
+      'Maximum number of open files per process.',
       fields.integer({ min: 64, max: 2 ** 30 }),
       65_536,
     ),
     file_max: openKey(
-      'The largest file that a task may write.',
+      'Maximum size of a file written by a task.',
       fields.bytes({ min: 2 ** 20, max: 1_024 * tebibyte }),
-      { otherwise: 'half of the disk', example: '"100GiB"' },
+      { otherwise: 'half of the disk size', example: '"100GiB"' },
     ),
   })
 }
 
-/** In the largest unit that loses nothing. */
+/** Formats a size exactly: in MiB if possible, otherwise in bytes. */
 function sizeText(bytes: number): string {
   return bytes % 2 ** 20 === 0 ? `${bytes / 2 ** 20}MiB` : `${bytes}B`
 }
 
 const name = (expected: string): fields.Field<string> =>
   fields.text(expected, /^[A-Za-z0-9][A-Za-z0-9_.:@-]{0,127}$/)
-const found = 'what the commands find'
-const queueMeans =
-  'The queue of tasks that name none. For grid-engine and lsf also several with ' +
-  'commas: each task goes to those that allow it.'
-const queue = openKey(queueMeans, name('the name of a queue'), {
+const schedulerDefault = "determined by the scheduler's commands"
+const queueDescription =
+  'Queue for tasks that do not specify one. For grid-engine and lsf this may be a ' +
+  'comma-separated list; each task is submitted to the queues whose limits allow it.'
+const queue = openKey(queueDescription, name('a queue name'), {
   otherwise: "the scheduler's default",
   example: '"all.q"',
 })
 const severalQueues = openKey(
-  queueMeans,
+  queueDescription,
   fields.text(
-    'the name of a queue, or several such as "short.q,long.q"',
+    'a queue name, or a list such as "short.q,long.q"',
     /^[A-Za-z0-9][A-Za-z0-9_.:@-]{0,127}(,[A-Za-z0-9][A-Za-z0-9_.:@-]{0,127}){0,15}$/,
   ),
   { otherwise: "the scheduler's default", example: '"all.q"' },
 )
-const gpus = key('Whether there are graphics processors.', fields.flag(), false)
+const gpus = key('Whether the cluster has GPUs.', fields.flag(), false)
 const licenses = key(
-  'Licences that the scheduler counts. Torque has none.',
-  fields.words('names of licences such as ["solver"]'),
+  'Licenses tracked by the scheduler. Not supported by Torque.',
+  fields.words('license names such as ["solver"]'),
   [],
 )
 const port = (variable: string, example: string) =>
-  openKey(variable, fields.integer({ min: 1, max: 65_535 }), { otherwise: found, example })
+  openKey(variable, fields.integer({ min: 1, max: 65_535 }), {
+    otherwise: schedulerDefault,
+    example,
+  })
 const conf = openKey(
-  'For slurm SLURM_CONF, for lsf the directory of lsf.conf, for htcondor CONDOR_CONFIG.',
+  "Location of the scheduler's configuration: SLURM_CONF for slurm, the directory of lsf.conf " +
+    'for lsf, CONDOR_CONFIG for htcondor.',
   fields.absolutePath(),
-  { otherwise: found, example: '"/etc/slurm/slurm.conf"' },
+  { otherwise: schedulerDefault, example: '"/etc/slurm/slurm.conf"' },
 )
-const argumentsMean =
-  'Further options of every submission; for HTCondor lines of the submit description.'
+const argumentsDescription =
+  'Additional options for every submission. For HTCondor, additional lines of the submit ' +
+  'description.'
 
 const batch = {
   ...shared,
-  bin: openKey("Where the scheduler's commands are.", fields.absolutePath(), {
-    otherwise: 'the PATH',
+  bin: openKey("Directory that contains the scheduler's commands.", fields.absolutePath(), {
+    otherwise: 'searched in PATH',
     example: '"/usr/bin"',
   }),
-  arguments: key(argumentsMean, fields.words('options such as ["-A", "grid"]'), []),
+  arguments: key(argumentsDescription, fields.words('options such as ["-A", "grid"]'), []),
   memory_enforced: key(
-    'Whether the scheduler ends jobs that use more memory than they asked for.',
+    'Whether the scheduler kills jobs that exceed their requested memory.',
     fields.flag(),
     false,
   ),
   ...pollingKeys,
   job_worklife: key(
-    'How long after its start a job of an array goes on with further tasks of the array. The ' +
-      'scheduler is asked for so much more time. "0s": each task has a job of its own.',
+    'Time after its start during which a scheduler job continues to start further tasks of the ' +
+      'same array. It is added to the walltime requested from the scheduler. With "0s", each ' +
+      'task runs as a separate job.',
     fields.seconds({ min: 0, max: 86_400 }),
     '1m',
   ),
   bubblewrap: key(
-    'Whether every compute node has bubblewrap and lets jobs use it. Only then jobs of sbatch, ' +
-      "qsub and bsub ('gridnode compat') run here, whose tasks see the directory where they were " +
-      'submitted.',
+    'Whether bubblewrap is installed and usable by jobs on every compute node. Required to run ' +
+      "jobs submitted with sbatch, qsub or bsub ('gridnode compat') at this site, because their " +
+      'tasks access the submission directory.',
     fields.flag(),
     false,
   ),
@@ -218,45 +233,47 @@ const slurmSchema = v.object({
   ...batch,
   conf,
   partition: openKey(
-    'Where tasks go. Several have commas: each task goes to those that allow it.',
-    fields.text('names of partitions such as "short,long"', partitions),
+    'Partition to which tasks are submitted. With a comma-separated list, each task is ' +
+      'submitted to the partitions whose limits allow it.',
+    fields.text('partition names such as "short,long"', partitions),
     { otherwise: "the cluster's default", example: '"batch"' },
   ),
-  arguments: key(argumentsMean, fields.argumentList(), []),
+  arguments: key(argumentsDescription, fields.argumentList(), []),
 })
 
-const complexes = fields.words('names of complexes such as ["gpu"]')
-const complex = name('the name of a complex')
+const complexes = fields.words('complex names such as ["gpu"]')
+const complex = name('a complex name')
 
 const gridEngineSchema = v.object({
   ...batch,
   queue: severalQueues,
-  root: openKey('SGE_ROOT.', fields.absolutePath(), {
-    otherwise: found,
+  root: openKey('Value of SGE_ROOT.', fields.absolutePath(), {
+    otherwise: schedulerDefault,
     example: '"/var/lib/gridengine"',
   }),
-  cell: openKey('SGE_CELL.', name('the name of a cell'), {
-    otherwise: found,
+  cell: openKey('Value of SGE_CELL.', name('a cell name'), {
+    otherwise: schedulerDefault,
     example: '"default"',
   }),
-  qmaster_port: port('SGE_QMASTER_PORT.', '6444'),
-  execd_port: port('SGE_EXECD_PORT.', '6445'),
+  qmaster_port: port('Value of SGE_QMASTER_PORT.', '6444'),
+  execd_port: port('Value of SGE_EXECD_PORT.', '6445'),
   parallel_environment: openKey(
-    'A parallel environment with $pe_slots, which puts the slots of a task on one host.',
+    'Parallel environment for multi-core tasks. It must use $pe_slots, which allocates all ' +
+      'slots of a task on one host.',
     name('the name of a parallel environment'),
-    { otherwise: 'none, and a task has one core', example: '"smp"' },
+    { otherwise: 'none, which limits tasks to one core', example: '"smp"' },
   ),
-  memory_complex: openKey('The complex by which memory is asked for.', complex, {
+  memory_complex: openKey('Complex used to request memory.', complex, {
     otherwise: 'none',
     example: '"h_vmem"',
   }),
-  gpu_complex: openKey('The complex that counts graphics processors.', complex, {
+  gpu_complex: openKey('Complex used to request GPUs.', complex, {
     otherwise: 'none',
     example: '"gpu"',
   }),
-  licence_complexes: key('The complexes that count licences.', complexes, []),
+  licence_complexes: key('Complexes that track licenses.', complexes, []),
   per_job_complexes: key(
-    "The complexes with consumable JOB, which are not multiplied by a task's slots.",
+    "Complexes defined as consumable JOB, which are not multiplied by a task's slot count.",
     complexes,
     [],
   ),
@@ -267,12 +284,13 @@ const pbsSchema = v.object({
   queue,
   gpus,
   licences: licenses,
-  server: openKey('The server.', name('the name of a server'), {
+  server: openKey('Name of the PBS server.', name('a server name'), {
     otherwise: 'the default server',
     example: '"pbs.example"',
   }),
   operator: key(
-    "Whether the node's account is an operator of the server, who may suspend and requeue.",
+    "Whether the daemon's account has operator privileges on the server, which allow it to " +
+      'suspend and requeue jobs.',
     fields.flag(),
     false,
   ),
@@ -285,7 +303,7 @@ const lsfSchema = v.object({
   gpus,
   licences: licenses,
   memory_per_slot: key(
-    'Whether memory is reserved for each slot instead of each host.',
+    'Whether memory is reserved per slot instead of per host.',
     fields.flag(),
     false,
   ),
@@ -293,7 +311,10 @@ const lsfSchema = v.object({
 
 const htcondorSchema = v.object({ ...batch, conf, queue, gpus, licences: licenses })
 
-/** An unknown kind is read as the embedded one, and complained of. */
+/**
+ * Returns the schema for a scheduler kind. An unknown kind gets the embedded schema, which reports
+ * it as invalid.
+ */
 export function schedulerSchema(kind: unknown, machine: Machine) {
   switch (kind) {
     case 'slurm':
@@ -316,7 +337,7 @@ export function schedulerKeys(kind: unknown, machine: Machine): readonly string[
   return Object.keys(schedulerSchema(kind, machine).entries)
 }
 
-/** Of whichever kind. */
+/** The parsed keys of any scheduler kind. */
 export type SchedulerRead = Partial<v.InferOutput<ReturnType<typeof embeddedSchema>>> &
   Partial<v.InferOutput<typeof slurmSchema>> &
   Partial<v.InferOutput<typeof gridEngineSchema>> &

@@ -1,8 +1,8 @@
-// The one table of config keys: a schema for each section, with the meaning, default and bounds of
-// each key. The reader, the file that init writes and the reference are made from it.
+// Defines all config keys: one schema per section, with the description, default and limits of each
+// key. The parser, the file that init writes and the reference are generated from it.
 //
-// config.ts gives the values that were read to the program. changes.ts says which keys count at
-// once after `gridnode reload`. docs/CONTRIBUTING.md lists what a new key needs.
+// config.ts converts the parsed values for the daemon. changes.ts lists the keys that `gridnode
+// reload` applies. docs/CONTRIBUTING.md explains how to add a key.
 
 import * as v from 'valibot'
 import { parseSiteName } from '../../protocol/base/ids.ts'
@@ -29,7 +29,7 @@ const yearSeconds = 366 * daySeconds
 const tebibyte = 2 ** 40
 const amount = (): fields.Field<Microcredits> => fields.credits(microcreditsMax)
 
-/** Names that a cluster's own figures have in requirements expressions. */
+/** Names of the built-in cluster attributes in requirements expressions. */
 const reservedAttributes = new Set([
   'site',
   'scheduler',
@@ -72,40 +72,47 @@ function parseAccount(text: string): Outcome<string, { readonly detail: string }
   return refuse({ detail: `expected an account other than root, got ${JSON.stringify(text)}` })
 }
 
-/** How many a node may find out by itself, beside those of the config. */
-const attributesFoundMax = 16
+/**
+ * Number of attributes reserved for those that the daemon detects, in addition to the configured
+ * ones.
+ */
+const detectedAttributesMax = 16
 
-/** Keys that are names of sites. */
+/** Key rules for tables that are indexed by site name. */
 const bySite = {
-  expected: 'the name of a site',
+  expected: 'a site name',
   ok: (name: string): boolean => parseSiteName(name) !== undefined,
   max: limits.sitesMax,
 }
 
-/** The sections that do not depend on the scheduler; a key is told of here and nowhere else. */
+/**
+ * The sections that do not depend on the scheduler. These definitions are the only source of their
+ * documentation.
+ */
 export const sections = {
   site: v.object({
     name: wanted(
-      'The name by which the federation knows this site. It is in everything that the site ' +
-        'signs, so it never changes.',
+      'Name of this site in the federation. It is part of everything that the site signs, and ' +
+        'cannot be changed.',
       fields.siteName(),
     ),
     time_zone: timeZoneKey,
   }),
   network: v.object({
     listen: wanted(
-      'Where other sites can connect to this one, as multiaddrs.',
+      'Addresses on which the daemon accepts connections from other sites, as multiaddrs.',
       fields.addresses('listen'),
     ),
     announce: key(
-      'What to tell the other sites instead, if they reach this one by another name or address.',
+      'Addresses to advertise instead of the listen addresses, if other sites reach this one ' +
+        'under a different name or address.',
       fields.addresses('announce'),
       [],
       { otherwise: 'the addresses of this machine' },
     ),
     peers: key(
-      'Where to look for a member beside the addresses that it has told, when those are not ' +
-        'right any more.',
+      'Additional addresses at which to contact a member, for use when its advertised ' +
+        'addresses are out of date.',
       fields.tableOf('peers', bySite, fields.addresses('announce')),
       {},
       { example: '"site-b.example" = ["/ip4/192.0.2.7/tcp/7700"]' },
@@ -113,22 +120,22 @@ export const sections = {
   }),
   api: v.object({
     socket_mode: key(
-      'Who may use this node through its socket, node.sock. With "0660" also the group of the ' +
-        "data directory's owner, which must be able to pass through that directory. What is for " +
-        'the administrator alone is then taken only at admin.sock.',
+      'File mode of the daemon\'s socket, node.sock. "0660" also grants access to the group of ' +
+        "the data directory's owner, which needs search permission on that directory. " +
+        'Administrative requests are then accepted only on admin.sock.',
       fields.socketMode(),
       '0600',
     ),
   }),
   console: consoleSchema,
   tariff: v.object({
-    task: key('What a task of another site pays for its start.', amount(), '0 cr'),
-    core_hour: key('What it pays for an hour of a core.', amount(), '1 cr'),
-    gib_hour: key('What it pays for an hour of a GiB of memory.', amount(), '0 cr'),
-    gpu_hour: key('What it pays for an hour of a graphics processor.', amount(), '0 cr'),
+    task: key('Fixed price per guest task started.', amount(), '0 cr'),
+    core_hour: key('Price per core-hour.', amount(), '1 cr'),
+    gib_hour: key('Price per GiB-hour of memory.', amount(), '0 cr'),
+    gpu_hour: key('Price per GPU-hour.', amount(), '0 cr'),
     load_factor_max: key(
-      'Prices rise with the load, from the above when idle to so many times that when full. 1: ' +
-        'flat.',
+      'Factor by which prices are multiplied at full load. They rise with the load from the ' +
+        'base rates of an idle site. 1 keeps prices constant.',
       fields.permille({ min: 1_000, max: 1_000_000 }),
       2,
     ),
@@ -137,113 +144,115 @@ export const sections = {
   guests: guestsSection,
   market: v.object({
     window: key(
-      'How long an auction for a job of this site collects bids.',
+      'Time for which an auction for a job of this site collects bids.',
       fields.milliseconds({ min: 50, max: 600_000 }),
       '1s',
     ),
     bid_validity: key(
-      'How long a bid of this site stands and keeps cores free. Longer than the window.',
+      'Time for which a bid of this site remains valid and reserves cores. Must be longer than ' +
+        'window.',
       fields.seconds({ min: 1, max: daySeconds }),
       '30s',
     ),
     award_within: key(
-      'How long a host may take to answer an award before its tasks go elsewhere.',
+      'Time allowed for a host to respond to an award before its tasks are placed elsewhere.',
       fields.seconds({ min: 1, max: daySeconds }),
       '30s',
     ),
     lease: key(
-      'How long a host may be silent before its tasks are placed again.',
+      'Time without contact from a host after which its tasks are placed again.',
       fields.seconds({ min: 10, max: 30 * daySeconds }),
       '10m',
     ),
     accept_within: key(
-      "In contracts: how long a host's final claim may wait for this site's answer.",
+      "Contract term: time allowed for this site to respond to a host's final claim.",
       fields.seconds({ min: 10, max: 365 * daySeconds }),
       '1d',
     ),
     interim: key(
-      'In contracts: how often a host claims for tasks that still run.',
+      "Contract term: interval between a host's interim claims for running tasks.",
       fields.seconds({ min: 1, max: 30 * daySeconds }),
       '15m',
     ),
     exposure: key(
-      "In contracts: which part of a tranche's cost may be claimed and not accepted before the " +
-        'host stops it.',
+      "Contract term: fraction of a tranche's cost that may be claimed but not yet accepted " +
+        'before the host stops the tranche.',
       fields.permille({ min: 1, max: 1_000 }),
       0.5,
     ),
     auto_accept: key(
-      "In contracts: which part of a tranche's cost counts as accepted if this site stays silent " +
-        'for longer than accept_within. 0: nothing.',
+      "Contract term: fraction of a tranche's cost that is accepted automatically if this site " +
+        'does not respond within accept_within. 0 disables this.',
       fields.permille({ min: 0, max: 1_000 }),
       0,
     ),
     arbiter: key(
-      'In contracts: the site whose ruling ends a dispute. Without one only the two sites ' +
-        'together can end it.',
+      'Contract term: site whose ruling resolves a dispute. Without an arbiter, a dispute can ' +
+        'be resolved only by agreement of both sites.',
       fields.siteOrNobody(),
       '',
     ),
     shortlist: key(
-      'How many sites are asked in one auction.',
+      'Number of sites invited to bid in one auction.',
       fields.integer({ min: 1, max: limits.shortlistSites }),
       8,
     ),
     queue_ahead: key(
-      'How many tasks of an array a bid takes beyond the free cores, as a fraction of all cores. ' +
-        'They wait here, so that a core that becomes free has work at once. A single task may ' +
-        'always wait, unless this is 0.',
+      'Number of array tasks that a bid may include beyond the free cores, as a fraction of ' +
+        'all cores. These tasks are queued locally, so that a freed core is reused immediately. ' +
+        'A single task may always be queued, unless this is 0.',
       fields.permille({ min: 0, max: 100_000 }),
       1,
     ),
     bidder: key(
-      "The absolute path of this site's own program for prices. It gets a line of JSON for each " +
-        'call of another site and answers with one (gridnode help bidder). Without it the load ' +
-        'decides.',
-      fields.text('the absolute path of a program that can be run', /^(\/[^\u0000]{1,4000})?$/),
+      "Absolute path of this site's pricing program. For each call for bids from another site, " +
+        "it reads one line of JSON and responds with one (see 'gridnode help bidder'). If unset, " +
+        'prices depend on the load.',
+      fields.text('the absolute path of an executable', /^(\/[^\u0000]{1,4000})?$/),
       '',
     ),
     bidder_fails: key(
-      'What becomes of a call when that program does not answer: "refuse" takes no work, ' +
-        '"posted" takes it at the price of the tariff and the load.',
+      'Action to take when the pricing program does not respond to a call for bids. "refuse": ' +
+        'do not bid. "posted": bid the price given by the tariff and the load.',
       fields.word('refuse', 'posted'),
       'refuse',
     ),
     offer_heartbeat: key(
-      'How often this site publishes its offer when nothing has changed. With more than 60 ' +
-        'members it is half a second for each member.',
+      'Interval at which this site republishes an unchanged offer. With more than 60 members, ' +
+        'the interval is half a second per member.',
       fields.milliseconds({ min: 2_000, max: 3_600_000 }),
       '30s',
     ),
     offer_validity: key(
-      'How long others believe the offer. Longer than the heartbeat; four times a heartbeat that ' +
-        'the number of members has made longer.',
+      "Time for which other sites treat this site's offer as valid. Must be longer than " +
+        'offer_heartbeat. If the number of members extends the heartbeat interval, the validity ' +
+        'is four times that interval.',
       fields.seconds({ min: 5, max: daySeconds }),
       '2m',
     ),
   }),
   credit: v.object({
     default_limit: key(
-      "How much each other site may owe this one. Nobody's jobs run here beyond it. 'gridnode " +
-        'init\' sets it to "10000 cr".',
+      'Maximum amount that each other site may owe this site. Jobs that would exceed it are ' +
+        'not accepted. \'gridnode init\' sets it to "10000 cr".',
       amount(),
       '0 cr',
     ),
     limits: key(
-      'The limits of single sites.',
+      'Credit limits of individual sites. They override default_limit.',
       fields.tableOf('credit limits', bySite, amount()),
       {},
       { example: '"site-b.example" = "500 cr"' },
     ),
     allocations: key(
-      'For each authority, how much unpaid work its allocations and shared projects may have ' +
-        'here; "0 cr" refuses them. "*" applies to all other authorities. Without an entry the ' +
-        "limit equals the authority's credit limit, and is counted separately from it.",
+      'Maximum unpaid work at this site for the allocations and shared projects of each ' +
+        'authority; "0 cr" rejects them. "*" applies to all other authorities. Without an entry, ' +
+        "the limit equals the authority's credit limit but is tracked separately.",
       fields.tableOf(
         'allocation limits',
         {
           ...bySite,
-          expected: 'the name of a site, or *',
+          expected: 'a site name or *',
           ok: (name: string): boolean => name === '*' || bySite.ok(name),
         },
         amount(),
@@ -254,18 +263,18 @@ export const sections = {
   }),
   ledger: v.object({
     listen: key(
-      'Where to serve the ledger over HTTP, read-only, for whoever can reach it.',
+      'Address on which to serve the ledger over HTTP, read-only and without authentication.',
       fields.listenAddress(),
       'off',
     ),
     retention: key(
-      "How old entries must be before 'gridnode ledger prune' may drop them.",
+      "Minimum age of the entries that 'gridnode ledger prune' may remove.",
       fields.seconds({ min: 0, max: 100 * yearSeconds }),
       '3650d',
     ),
     usage_records: key(
-      'Whether to write an OGF usage record for all that ran here for another site, each once, ' +
-        'into usage/ in the data directory. Whoever has read one deletes it.',
+      'Whether to write OGF usage records for guest work to usage/ in the data directory. Each ' +
+        'record is written once; the consumer must delete it after reading.',
       fields.flag(),
       false,
     ),
@@ -273,34 +282,34 @@ export const sections = {
   billing: billingSchema,
   metrics: v.object({
     listen: key(
-      'Where to serve /metrics for Prometheus, and /healthz and /readyz.',
+      'Address on which to serve /metrics for Prometheus, /healthz and /readyz.',
       fields.listenAddress(),
       'off',
     ),
     token_file: key(
-      'A file whose first line callers must send as a bearer token. Without it everybody is ' +
-        'answered who reaches the port.',
+      'File whose first line clients must send as a bearer token. If unset, no authentication ' +
+        'is required.',
       fields.text('an absolute path', /^(\/[^\u0000]{1,4000})?$/),
       '',
     ),
     peers: key(
-      'How many other sites have figures of their own, those with most trade first. The others ' +
-        'are summed up.',
+      'Maximum number of other sites with their own time series, selected by trade volume. The ' +
+        'remaining sites are aggregated.',
       fields.integer({ min: 0, max: 256 }),
       64,
     ),
   }),
   attributes: wanted(
-    'What this site says about itself, for requirements such as arch == "x86_64". Expressions ' +
-      'know os, os_version, arch, cpu_model, interconnect and software_NAME, and, where the ' +
-      'scheduler keeps tasks in more than the node knows of, sandbox and connectivity_out. ' +
-      "'gridnode offers SITE' shows all.",
+    'Attributes that this site advertises, for use in requirements such as arch == "x86_64". ' +
+      'Expressions recognize os, os_version, arch, cpu_model, interconnect and software_NAME. ' +
+      'Set sandbox and connectivity_out if the scheduler isolates tasks in ways that the daemon ' +
+      "cannot detect. 'gridnode offers SITE' lists all attributes.",
     fields.tableOf(
       'attributes',
       {
-        expected: "a name of a-z, 0-9 and _ that is not one of the cluster's own figures",
+        expected: 'a name of a-z, 0-9 and _ that is not a built-in attribute',
         ok: (name) => /^[a-z][a-z0-9_]{0,63}$/.test(name) && !reservedAttributes.has(name),
-        max: limits.attributesPerOffer - attributesFoundMax,
+        max: limits.attributesPerOffer - detectedAttributesMax,
       },
       fields.attributeValue(),
     ),
@@ -308,35 +317,35 @@ export const sections = {
   ),
   accounts: v.object({
     map: key(
-      'Under which local account a job runs, by the first rule that matches, such as ' +
-        '"a.example ada * = grid_ada". On the right stands an account, {user} for the same name, ' +
-        'pool for one of the pool, or none. Without rules all jobs run under the account of the ' +
-        'node. Capitals in the name of a project do not matter.',
+      'Rules that select the local account under which a job runs, such as "a.example ada * = ' +
+        'grid_ada". The first matching rule applies. The right side is an account, {user} for ' +
+        "the user's own name, pool for a pool account, or none. Without rules, all jobs run " +
+        "under the daemon's account. Project names are case-insensitive.",
       fields.lines('rules HOME USER PROJECT = ACCOUNT', parseMapRule),
       [],
     ),
     shared: openKey(
       "Whether tasks may run under the daemon's account without a sandbox, where they can read " +
-        "the site's keys and other tasks. With false, such a site takes no guest jobs, and no " +
-        'jobs at all if its socket is shared. scheduler.sandbox = "none" counts as true. ' +
-        "'gridnode init' sets false.",
+        "the site's keys and other tasks' files. If false, such a site accepts no guest jobs, " +
+        'and no jobs at all if its socket is shared. scheduler.sandbox = "none" implies true. ' +
+        "'gridnode init' sets it to false.",
       fields.flag(),
-      { otherwise: 'they may, and health warns', example: 'true' },
+      { otherwise: 'allowed, with a health warning', example: 'true' },
     ),
     pool: key(
-      'Accounts that pool gives to one owner at a time.',
-      fields.lines('names of accounts', parseAccount),
+      'Pool accounts for map. Each is assigned to one job owner at a time.',
+      fields.lines('account names', parseAccount),
       [],
     ),
     export: key(
-      'Whose jobs of this site may go where, by the first rule that matches. On the right stands ' +
-        'a site, * or none.',
+      'Rules that determine at which sites the jobs of local users may run. The first matching ' +
+        'rule applies. The right side is a site, * or none.',
       fields.lines('rules USER PROJECT = SITE', parseExportRule),
       ['* * = *'],
     ),
   }),
   operators: wanted(
-    'Names and user keys of those who may control all jobs of this site from any node ' +
+    'Names and user keys of the operators, who may control all jobs of this site from any site ' +
       '(--operator).',
     fields.tableOf(
       'operators',
@@ -351,19 +360,20 @@ export const sections = {
   ),
   staging: v.object({
     jobs: key(
-      'Where jobs lie while they run: in the data directory, or elsewhere, such as ' +
-        '"/shared/gridnode". The compute nodes of a cluster must see it under the same path.',
+      'Directory for running jobs, either relative to the data directory or absolute, such as ' +
+        '"/shared/gridnode". On a cluster it must be available under the same path on all ' +
+        'compute nodes.',
       fields.text('a directory', /^[^\u0000]{1,4000}$/),
       'spool',
     ),
     spool_max: key(
-      'The most that inputs and results may take in chunks/. The results of one task may take ' +
-        'half of it.',
+      'Maximum disk space for inputs and results in chunks/. The results of one task may use ' +
+        'at most half of it.',
       fields.bytes({ min: 2 ** 20, max: 1_024 * tebibyte }),
       '20GiB',
     ),
     keep_results: key(
-      'How long results of another site wait here when that site cannot be reached.',
+      'Time for which the results of guest jobs are retained while their home site is unreachable.',
       fields.seconds({ min: 60, max: 10 * yearSeconds }),
       '30d',
     ),
@@ -373,36 +383,36 @@ export const sections = {
   ...usersSections,
   limits: v.object({
     jobs_open: key(
-      "How many jobs of this site's users may be open at once.",
+      'Maximum number of open jobs of all users of this site.',
       fields.integer({ min: 1, max: limits.jobsOpen }),
       limits.jobsOpen,
     ),
     default_budget: key(
-      'The largest budget that a job gets without --budget. Up to this amount, the budget covers ' +
-        'the full walltime of all tasks at the published prices. ' +
-        '\'gridnode init\' sets it to "5000 cr".',
+      'Maximum budget of a job submitted without --budget. Up to this amount, the budget ' +
+        "covers the full walltime of all tasks at the published prices. 'gridnode init' sets it " +
+        'to "5000 cr".',
       amount(),
       '100 cr',
     ),
     api_connections: key(
-      'How many connections the socket takes at once.',
+      "Maximum number of concurrent connections to the daemon's socket.",
       fields.integer({ min: 4, max: 10_000 }),
       256,
     ),
     console_connections: key(
-      'How many connections the web console takes at once. An open page has one or two.',
+      'Maximum number of concurrent connections to the web console. An open page uses one or two.',
       fields.integer({ min: 4, max: 10_000 }),
       64,
     ),
   }),
   log: v.object({
     level: key(
-      'The least important lines that are logged.',
+      'Minimum severity of logged messages.',
       fields.word('debug', 'info', 'warn', 'error'),
       'info',
     ),
     lines_per_second: key(
-      'Lines beyond so many a second are counted and left out.',
+      'Maximum number of log lines per second. Excess lines are counted and dropped.',
       fields.integer({ min: 1, max: 100_000 }),
       200,
     ),

@@ -1,4 +1,5 @@
-// What the config sets of the core: prices, the market, credit, offers, accounts and queues.
+// Derives the state machine's settings from the config: prices, market, credit, offers, accounts
+// and queues.
 
 import { cpus, machine, platform, release } from 'node:os'
 import type { Self } from '../../protocol/machine/model/tables.ts'
@@ -9,7 +10,7 @@ import type { Config } from './config.ts'
 const roundRetryMsMin = 2_000
 const roundRetryMsMax = 60_000
 
-/** What the administrator has set, and may set anew while the node runs. */
+/** The settings that the administrator configures and can reload while the daemon runs. */
 export type Settings = Omit<Self, 'site' | 'federation' | 'signer' | 'witness' | 'scheduler'>
 
 export function settingsOf(config: Config): Settings {
@@ -69,20 +70,26 @@ export function settingsOf(config: Config): Settings {
   }
 }
 
-/** Whose tasks may run under the daemon's account without a sandbox. */
+/** Returns which tasks may run under the daemon's account without a sandbox. */
 export function unisolatedUse({ accounts, scheduler, api }: Config): UnisolatedUse {
   const isOff = scheduler.kind === 'embedded' && scheduler.sandbox === 'none'
   if (accounts.shared !== false || isOff) return 'all'
-  // Only the daemon's own account can submit at a private socket.
+  // Only the daemon's own account can submit through a private socket.
   return (api.socketMode & 0o077) === 0 ? 'own' : 'none'
 }
 
-/** One task may fill half of the spool, so that two at once always find room to be collected. */
+/**
+ * One task may fill half of the spool, so that the results of two can always be collected
+ * concurrently.
+ */
 export function resultBytesMax(config: Config): number {
   return Math.floor(config.staging.spoolBytesMax / 2)
 }
 
-/** What the node and its own machine are, unless the config says what the cluster's are. */
+/**
+ * Returns the attributes of the daemon and its machine. The config can override them with the
+ * cluster's values.
+ */
 function ownMachine(): (readonly [string, string])[] {
   const model = cpus()[0]?.model.trim() ?? ''
   return [

@@ -1,5 +1,5 @@
-// The config file that init writes: every key with a comment, defaults commented out, so that the
-// file says all there is to say and an upgrade can still change a default that nobody chose.
+// Generates the config file that init writes. Every key appears with its description. Defaults are
+// commented out, so that an upgrade can change a default that the administrator did not set.
 
 import { Problem } from '../system/failure.ts'
 import { configFileName } from './config.ts'
@@ -12,26 +12,26 @@ export interface ConfigChoices {
   readonly site: string
   readonly listen: readonly string[]
   readonly scheduler: SchedulerKind
-  /** For the embedded executor; what this machine has when undefined. */
+  /** For the embedded executor. Defaults to this machine's resources. */
   readonly cores?: number
   readonly memoryBytes?: number
-  /** Further keys as TOML, such as `{ 'market.window': '"200ms"' }`. */
+  /** Additional keys with TOML values, such as `{ 'market.window': '"200ms"' }`. */
   readonly set?: Readonly<Record<string, string>>
 }
 
-export function configText(choices: ConfigChoices, machine: Machine): string {
-  const cores = choices.cores ?? machine.cores
-  const memory = `${Math.floor((choices.memoryBytes ?? machine.memoryBytes) / 2 ** 20)}MiB`
+export function configText(initial: ConfigChoices, machine: Machine): string {
+  const cores = initial.cores ?? machine.cores
+  const memory = `${Math.floor((initial.memoryBytes ?? machine.memoryBytes) / 2 ** 20)}MiB`
   const chosen = new Map([
-    ['site.name', JSON.stringify(choices.site)],
-    ['network.listen', `[${choices.listen.map((one) => JSON.stringify(one)).join(', ')}]`],
-    ['scheduler.kind', JSON.stringify(choices.scheduler)],
+    ['site.name', JSON.stringify(initial.site)],
+    ['network.listen', `[${initial.listen.map((one) => JSON.stringify(one)).join(', ')}]`],
+    ['scheduler.kind', JSON.stringify(initial.scheduler)],
     ['accounts.shared', 'false'],
     ['credit.default_limit', '"10000 cr"'],
     ['site.time_zone', JSON.stringify(machineTimeZone())],
     ['limits.default_budget', '"5000 cr"'],
   ])
-  if (choices.scheduler === 'embedded') {
+  if (initial.scheduler === 'embedded') {
     chosen
       .set('scheduler.cores', String(cores))
       .set('scheduler.memory', JSON.stringify(memory))
@@ -54,25 +54,25 @@ export function configText(choices: ConfigChoices, machine: Machine): string {
     }
   }
   let text = parts.join('\n')
-  for (const [key, value] of Object.entries(choices.set ?? {})) text = setKey(text, key, value)
+  for (const [key, value] of Object.entries(initial.set ?? {})) text = setKey(text, key, value)
   return text
 }
 
-const head = `# ${configFileName}: the config of one site, read when the node starts and
-# by 'gridnode reload'.
+const head = `# ${configFileName}: the configuration of one site. It is read when the daemon starts and
+# on 'gridnode reload'.
 #
-# A line that starts with # is a comment; keys shown so have the value they have by default, or an
-# example where they have none. 'gridnode help config' has all keys with their bounds.
-# Times carry a unit ("90s", "10m", "1h30m", "2d"), sizes too ("512MiB", "4GiB"), and so does
-# money ("12.5 cr"). An unknown key, a wrong unit or a missing value stops the start with the
-# line and what was expected.
+# Lines that start with # are comments. A commented-out key shows its default, or an example if it
+# has no default. 'gridnode help config' lists all keys with their valid ranges.
+# Durations ("90s", "10m", "1h30m", "2d"), sizes ("512MiB", "4GiB") and amounts ("12.5 cr")
+# require a unit. An unknown key, an invalid unit or a missing value prevents startup; the error
+# message gives the line and the expected value.
 `
 
-/** A key with its comment; commented out unless it was chosen. */
+/** Formats a key with its description. The key is commented out unless init sets it. */
 function lineOf(key: ConfigKey, chosen: ReadonlyMap<string, string>): string {
   const value = chosen.get(`${key.section}.${key.name}`)
   const kinds = kindsText(key)
-  const otherwise = key.otherwise === undefined ? '' : ` (By default ${key.otherwise}.)`
+  const otherwise = key.otherwise === undefined ? '' : ` (Default: ${key.otherwise}.)`
   const about = comment(`${kinds === '' ? '' : `(${kinds}) `}${key.means}${otherwise}`)
   const assigned = `${key.name} = ${value ?? key.byDefault ?? key.example ?? ''}\n`
   return `${about}${value === undefined ? '#' : ''}${assigned}`
@@ -89,7 +89,7 @@ function exampleSection(section: string, keys: readonly ConfigKey[]): string {
 
 const comment = (text: string): string => wrapped(text, '# ', 100)
 
-/** Gives `section.key` a value: its line, commented out or not, is replaced, else one is added. */
+/** Sets `section.key` by replacing its line, whether commented out or not, or by adding one. */
 function setKey(text: string, path: string, value: string): string {
   const match = /^(credit\.limits|billing\.addresses|[a-z_]+)\.([A-Za-z0-9_.-]+)$/.exec(path)
   if (!match || /[\r\n]/.test(value)) {

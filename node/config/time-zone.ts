@@ -1,5 +1,5 @@
-// Converts the name of a time zone to the table of offset changes that the protocol computes with.
-// The rules come from the time zone database of Node.
+// Converts a time zone name to the table of offset changes that the protocol uses. The rules come
+// from the time zone database of Node.js.
 
 import type { OffsetChange, Zone } from '../../protocol/rules/jobs/hours.ts'
 
@@ -11,15 +11,18 @@ export interface NamedZone extends Zone {
 const minuteMs = 60_000
 /** No zone changes its offset twice within this time. */
 const stepMs = 7 * 24 * 60 * minuteMs
-/** A fixed range, so that a config means the same whatever the clock shows when it is read. */
+/** The range is fixed, so that the meaning of a config does not depend on when it is read. */
 const tableRange = { fromMs: Date.UTC(2025, 0, 1), untilMs: Date.UTC(2075, 0, 1) }
 
 const namePattern = /^[A-Za-z][A-Za-z0-9/_+-]{0,63}$/
 
-/** Health checks read the config again and again, and a table takes thousands of lookups. */
+/**
+ * Cached because health checks reread the config repeatedly, and building a table takes thousands
+ * of lookups.
+ */
 let lastZone: NamedZone | undefined
 
-/** Undefined if there is no zone of this name. */
+/** Returns undefined if no zone has this name. */
 export function zoneNamed(name: string): NamedZone | undefined {
   if (name === 'UTC') return { offsetMinutes: 0 }
   if (lastZone?.timeZone === name) return lastZone
@@ -43,13 +46,13 @@ export function zoneNamed(name: string): NamedZone | undefined {
   return lastZone
 }
 
-/** The zone of `TZ` or /etc/localtime; UTC if it has no name. */
+/** Returns the zone of `TZ` or /etc/localtime, or UTC if that zone has no name. */
 export function machineTimeZone(): string {
   const name = new Intl.DateTimeFormat().resolvedOptions().timeZone as string | undefined
   return name !== undefined && offsetReader(name) ? name : 'UTC'
 }
 
-/** `+01:00` as minutes. */
+/** Converts an offset such as `+01:00` to minutes. */
 export function parseOffset(text: string): number | undefined {
   if (!/^[+-](0\d|1[0-4]):[0-5]\d$/.test(text)) return undefined
   const minutes = Number(text.slice(1, 3)) * 60 + Number(text.slice(4))

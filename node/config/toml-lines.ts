@@ -1,16 +1,20 @@
-// Where each key of a TOML text stands, for errors that name a line. The text has been parsed
-// before by a real parser, so this only has to find keys in valid TOML: tables, arrays of tables,
-// dotted and quoted keys, and statements whose values span lines. Keys inside an inline table are
-// at their statement's line.
+// Maps the keys of a TOML text to line numbers, for error messages. A real parser has already
+// accepted the text, so this only has to find keys in valid TOML: tables, arrays of tables, dotted
+// and quoted keys, and multi-line values. Keys in an inline table map to the line of their
+// statement.
 
 export interface TomlLines {
   /**
-   * 1-based line of the key or of the nearest thing above it that has a line; 1 when nothing has.
+   * Returns the 1-based line of the key or of its nearest ancestor in the text, or 1 if there is
+   * none.
    */
   lineOf(path: readonly string[]): number
 }
 
-/** Deeper than any key of the config. The index grows with the square of a key's length. */
+/**
+ * Exceeds the depth of any config key. Limited because the index grows quadratically with a key's
+ * depth.
+ */
 const keyPartsMax = 8
 
 export function tomlLines(text: string): TomlLines {
@@ -43,7 +47,7 @@ export function tomlLines(text: string): TomlLines {
   }
 }
 
-/** The tables `[a.b]` of a text, in order; `isEmpty`: nothing stands below it. */
+/** Returns the table headers `[a.b]` in order. `isEmpty` means that no key follows the header. */
 export function headersOf(
   text: string,
 ): readonly { readonly name: string; readonly line: number; readonly isEmpty: boolean }[] {
@@ -61,7 +65,7 @@ function isAssignment(text: string): boolean {
   return !text.startsWith('[')
 }
 
-/** A dotted key at the start of `text`: bare, "basic" or 'literal' parts. */
+/** Parses the dotted key at the start of `text`, with bare, "basic" or 'literal' parts. */
 function keyPath(text: string): { path: string[] } {
   const path: string[] = []
   let rest = text.trimStart()
@@ -89,7 +93,7 @@ interface Statement {
 }
 
 /**
- * Headers and assignments, each with the line it starts on; comments and blank lines are left out.
+ * Yields headers and assignments with their first line number, skipping comments and blank lines.
  */
 function* statements(text: string): Iterable<Statement> {
   let line = 1
@@ -105,7 +109,8 @@ function* statements(text: string): Iterable<Statement> {
 }
 
 /**
- * The newline that ends the statement at `from`: not within a string, a list or an inline table.
+ * Finds the newline that ends the statement at `from`, ignoring those within strings, arrays and
+ * inline tables.
  */
 function statementEnd(text: string, from: number): number {
   let depth = 0
@@ -127,7 +132,7 @@ function until(text: string, from: number, what: string): number {
   return found < 0 ? text.length : found
 }
 
-/** Just after the string that opens at `from`. */
+/** Returns the position just after the string that starts at `from`. */
 function stringEnd(text: string, from: number): number {
   const quote = text[from]!
   const fence = text.startsWith(quote.repeat(3), from) ? quote.repeat(3) : quote
@@ -136,7 +141,7 @@ function stringEnd(text: string, from: number): number {
     if (quote === '"' && text[at] === '\\') at += 2
     else if (text.startsWith(fence, at)) {
       at += fence.length
-      // A multi-line string may end in one or two quotes of its own.
+      // The content of a multi-line string may end with one or two quotes.
       while (fence.length === 3 && text[at] === quote) at++
       return at
     } else at++

@@ -1,10 +1,13 @@
-// Reads TOML as people write it into a config: the file of init has every section, and lines from
-// the manual come after it, with the header of a section that is there already.
+// Parses TOML, tolerating a repeated header of an empty section. The file that init writes contains
+// every section, and administrators append examples from the manual that repeat a header.
 
 import { parse, TomlError } from 'smol-toml'
 import { headersOf } from './toml-lines.ts'
 
-/** @throws TomlError for what is no TOML; of a section that has keys twice it names the first. */
+/**
+ * @throws TomlError for invalid TOML, including a repeated section whose earlier occurrence has
+ * keys.
+ */
 export function parseTree(text: string): Record<string, unknown> {
   try {
     return treeOf(text)
@@ -20,7 +23,7 @@ function treeOf(text: string): Record<string, unknown> {
   return parse(text, { integersAsBigInt: true })
 }
 
-/** Headers with nothing below them go where the same one comes again. Lines keep their numbers. */
+/** Removes the headers of empty sections that are repeated later. Line numbers are preserved. */
 function withoutEmpty(text: string): string {
   const headers = headersOf(text)
   const lines = text.split('\n')
@@ -31,7 +34,7 @@ function withoutEmpty(text: string): string {
   return lines.join('\n')
 }
 
-/** The line of the same header above the one at `line`; undefined: there is none. */
+/** Returns the line of an earlier header identical to the one at `line`, or undefined. */
 export function openedBefore(text: string, line: number): number | undefined {
   const headers = headersOf(text)
   const here = headers.find((one) => one.line === line)

@@ -1,4 +1,5 @@
-// Allowances in the config: `[people]` for everybody, `[person.NAME]` and `[project.NAME]`.
+// The allowance sections of the config: `[people]` for all users, `[person.NAME]` and
+// `[project.NAME]`.
 
 import * as v from 'valibot'
 import { ok, refuse } from '../../protocol/base/outcome.ts'
@@ -14,32 +15,37 @@ import { userPattern } from '../../protocol/rules/jobs/users/user-note.ts'
 import * as fields from './fields.ts'
 import { key, openKey, wanted } from './fields.ts'
 
-/** Group names from a directory service may contain blanks, `@` and `\`. */
+/** Group names from a directory service may contain spaces, `@` and `\`. */
 const memberPattern = /^([A-Za-z0-9._-]{1,64}(@[a-z0-9.-]{1,253})?|%(?! )[^\p{Cc}:]{1,320}(?<! ))$/u
 
 const allowance = {
   gets: openKey(
-    'What may be spent, such as "100 cr a month", "a quarter" or "a year". Jobs at home cost ' +
-      'nothing, unless `people.own_work` says so.',
-    fields.textAs('credits and a time such as "100 cr a month"', parseGets),
+    'Allowance per period, such as "100 cr a month"; the period may also be "a quarter" or "a ' +
+      'year". Jobs that run at this site are free, unless `people.own_work` is set.',
+    fields.textAs('an amount and a period, such as "100 cr a month"', parseGets),
     { otherwise: 'no limit', example: '"100 cr a month"' },
   ),
   beyond: key(
-    'What becomes of jobs when it is spent. "stop": they wait for the next period. "slow": they go ' +
-      'behind all others, for `over` more. "warn": they go on.',
+    'Action to take when the allowance is exhausted. "stop": jobs wait for the next period. ' +
+      '"slow": jobs get the lowest priority and may spend up to `over` more. "warn": jobs ' +
+      'continue.',
     fields.word('stop', 'slow', 'warn'),
     'stop',
   ),
-  over: openKey('How much more may be spent with "slow".', fields.credits(microcreditsMax), {
-    otherwise: 'a tenth',
-    example: '"10 cr"',
-  }),
+  over: openKey(
+    'Amount by which the allowance may be exceeded with beyond = "slow".',
+    fields.credits(microcreditsMax),
+    {
+      otherwise: 'one tenth of the allowance',
+      example: '"10 cr"',
+    },
+  ),
 }
 
 const ownWork = key(
-  "The part of this site's prices that its own people pay for jobs here, without the load: 0 is " +
-    'nothing, 1 as much as guests. It counts for budgets and allowances; the site owes nobody ' +
-    'anything for it.',
+  "Fraction of this site's prices, excluding the load factor, that its own users pay for jobs " +
+    'run here: 0 is free, 1 is the guest price. The charge counts against budgets and ' +
+    'allowances, but creates no debt between sites.',
   fields.permille({ min: 0, max: 1_000 }),
   0,
 )
@@ -47,14 +53,14 @@ const ownWork = key(
 export const userSchema = v.strictObject(allowance)
 export const projectSchema = v.strictObject({
   of: openKey(
-    'The authority that has the project: it says who belongs to it, and gives this site slices of ' +
-      'its allowance.',
+    "Authority that owns the project. It defines the project's members and grants this site " +
+      'slices of the allowance.',
     fields.siteName(),
-    { otherwise: 'this site has it', example: '"council.example"' },
+    { otherwise: 'this site', example: '"council.example"' },
   ),
   people: key(
-    'Who may name it in a job: users, groups of this machine as %name, and people of other sites ' +
-      'as user@site.',
+    'Users who may charge jobs to the project: user names, local groups as %name, and users of ' +
+      'other sites as user@site.',
     fields.lines('users', (text) =>
       memberPattern.test(text)
         ? ok(text)
@@ -63,20 +69,25 @@ export const projectSchema = v.strictObject({
     [],
   ),
   ...allowance,
-  each: openKey('The most for one person in that time.', fields.credits(microcreditsMax), {
-    otherwise: 'no limit',
-    example: '"1000 cr"',
-  }),
+  each: openKey(
+    'Maximum amount that one user may spend per period.',
+    fields.credits(microcreditsMax),
+    {
+      otherwise: 'no limit',
+      example: '"1000 cr"',
+    },
+  ),
 })
 
 export const usersSections = {
   people: v.object({ ...allowance, own_work: ownWork }),
   person: wanted(
-    'Other values for single people, each with a section [person.NAME].',
+    'Allowances of individual users, each defined in a [person.NAME] section. They override ' +
+      '[people].',
     fields.tableOf(
-      'people',
+      'users',
       {
-        expected: 'the name of a user',
+        expected: 'a user name',
         ok: (one) => userPattern.test(one),
         max: 10_000,
       },
@@ -84,12 +95,12 @@ export const usersSections = {
     ),
   ),
   project: wanted(
-    'Projects that pay for the jobs that name them, each with a section [project.NAME]. Other ' +
-      'names of projects are labels. Names are case-insensitive.',
+    'Projects to which jobs can be charged, each defined in a [project.NAME] section. Any ' +
+      'other project name in a job is only a label. Names are case-insensitive.',
     fields.tableOf(
       'projects',
       {
-        expected: 'the name of a project',
+        expected: 'a project name',
         ok: (one) => projectPattern.test(one),
         max: 1_000,
       },
@@ -105,7 +116,7 @@ interface UsersRead {
   readonly project: readonly (readonly [string, v.InferOutput<typeof projectSchema>])[]
 }
 
-/** Undefined where nobody has an allowance and no project has people of its own. */
+/** Returns undefined if no allowance, project or charge for local work is configured. */
 export function buildUsers({ people, person, project }: UsersRead): UsersRules | undefined {
   const everybody = allowanceOf(people)
   const { own_work: ownWorkPermille } = people
@@ -138,20 +149,27 @@ export function buildUsers({ people, person, project }: UsersRead): UsersRules |
   }
 }
 
-/** A slice is a sum that the authority has given away, so there is always an end of it. */
+/**
+ * Yields errors in shared projects. A slice is a fixed amount granted by the authority, so a shared
+ * allowance is always a hard limit.
+ */
 export function* projectFaults({
   project,
 }: UsersRead): Iterable<readonly [readonly string[], string]> {
   for (const [name, read] of project) {
     const { people, beyond, of } = read
     for (const key of of === undefined ? [] : (['gets', 'each', 'over'] as const)) {
-      if (read[key] !== undefined) yield [['project', name, key], 'its authority has it']
+      if (read[key] !== undefined)
+        yield [['project', name, key], "only the project's authority can set this key"]
     }
     if (of !== undefined && beyond !== 'stop') {
-      yield [['project', name, 'beyond'], 'its authority has it']
+      yield [['project', name, 'beyond'], "only the project's authority can set this key"]
     }
     if (beyond === 'warn' && people.some((one) => /^[^%].*@/.test(one))) {
-      yield [['project', name, 'beyond'], '"warn" needs people of this site alone']
+      yield [
+        ['project', name, 'beyond'],
+        '"warn" is not allowed for a project with users of other sites',
+      ]
     }
   }
 }
