@@ -12,9 +12,9 @@ import {
 import { messageOf } from '../system/failure.ts'
 
 /**
- * Returns the first fault as one line, or undefined.
+ * Returns the first error as one line, or undefined.
  *
- * @param refusal why a valid config is unusable at this site
+ * @param refusal returns why a valid config is unusable at this site
  */
 export function configFault(
   path: string,

@@ -18,7 +18,7 @@ export interface MoneyFacts {
   readonly self: Self
   readonly now: number
   readonly tally: Tally
-  /** So many members have series of their own. */
+  /** Maximum number of members with their own series. */
   readonly peersMax: number
 }
 
@@ -52,37 +52,41 @@ export function moneyFamilies(facts: MoneyFacts): Family[] {
       (values) => Math.max(...values),
     ).map((sample) => ({ ...sample, labels: { ...sample.labels, direction } }))
   return [
-    counter('earned_credits', 'What other sites have accepted to owe this one.', {
+    counter('earned_credits', 'Credits that other sites have accepted as owed to this site.', {
       value: Number(tally.credits.earned) / 1e6,
     }),
-    counter('spent_credits', 'What this site has accepted to owe others.', {
+    counter('spent_credits', 'Credits that this site has accepted as owed to other sites.', {
       value: Number(tally.credits.spent) / 1e6,
     }),
-    gauge('peers', 'The other members of the federation.', ...by('state', states)),
+    gauge('peers', 'Number of other federation members, by state.', ...by('state', states)),
     gauge(
       'peer_up',
-      '1 if the member can be reached; of other: how many can.',
+      '1 if the member is reachable. For peer other, the number reachable.',
       ...each(({ state }) => Number(state !== 'down')),
     ),
     gauge(
       'peer_balance_credits',
-      'What the member owes this site; negative: what it is owed.',
+      'Amount that the member owes this site; negative if this site owes it.',
       ...each(({ balance }) => Number(balance) / 1e6),
     ),
     gauge(
       'peer_undelivered_statements',
-      'Statements that the member has not acknowledged.',
+      'Number of statements that the member has not acknowledged.',
       ...each(({ undelivered }) => undelivered),
     ),
     gauge(
       'peer_credit_used_ratio',
-      'What is owed and held, of the limit; of other: the most.',
+      'Fraction of the credit limit that is owed or reserved. For peer other, the maximum.',
       ...used('given'),
       ...used('received'),
     ),
-    gauge('open_claims', 'Claims and payments that wait for an answer.', ...claims(facts)),
-    gauge('evidence', 'Proofs of lies that are kept.', ...by('accused', evidence(facts))),
-    gauge('ledger_entries', 'Entries of the ledger of this site.', {
+    gauge('open_claims', 'Number of claims and payments awaiting a response.', ...claims(facts)),
+    gauge(
+      'evidence',
+      'Number of stored evidence documents, by accused site.',
+      ...by('accused', evidence(facts)),
+    ),
+    gauge('ledger_entries', 'Number of entries in the local ledger.', {
       value: ledgerHead(viewOf(tables))?.frontier.size ?? 0,
     }),
   ]
@@ -92,7 +96,7 @@ function sum(values: readonly number[]): number {
   return values.reduce((all, value) => all + value, 0)
 }
 
-/** The sum of all that the two have accepted from each other. */
+/** Returns the total amount that the two sites have accepted from each other. */
 function tradeWith(tables: Tables, own: SiteName, { site: name }: PeerRow): bigint {
   const [view, site] = [viewOf(tables), name as SiteName]
   return account(view, own, site).posted + account(view, site, own).posted
@@ -115,9 +119,9 @@ function claims({ tables, self, now }: MoneyFacts): Sample[] {
 }
 
 function evidence({ tables, self }: MoneyFacts): Record<string, number> {
-  const kept = { us: 0, other: 0 }
+  const counts = { us: 0, other: 0 }
   for (const [, { accused }] of viewOf(tables).entries('evidence')) {
-    kept[accused === self.site ? 'us' : 'other']++
+    counts[accused === self.site ? 'us' : 'other']++
   }
-  return kept
+  return counts
 }

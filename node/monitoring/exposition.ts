@@ -1,4 +1,4 @@
-// Metrics as text: the classic format of Prometheus, or OpenMetrics 1.0.
+// Formats metrics in the classic Prometheus text format or as OpenMetrics 1.0.
 
 export type Labels = Readonly<Record<string, string>>
 
@@ -8,7 +8,7 @@ export interface Sample {
 }
 
 export interface Family {
-  /** Without `_total`, which counters get at their end. */
+  /** Without the `_total` suffix, which is appended for counters. */
   readonly name: string
   readonly help: string
   readonly kind: 'gauge' | 'counter'
@@ -22,7 +22,7 @@ export interface HistogramFamily {
   readonly series: readonly {
     readonly labels?: Labels
     readonly bounds: readonly number[]
-    /** Cumulative; one more than there are bounds. */
+    /** Cumulative counts, one more than there are bounds. */
     readonly counts: readonly number[]
     readonly sum: number
   }[]
@@ -36,7 +36,7 @@ export function counter(name: string, help: string, ...samples: readonly Sample[
   return { name: `gridnode_${name}`, help, kind: 'counter', samples }
 }
 
-/** A sample for each value of one label. */
+/** Returns one sample for each value of a label. */
 export function by(label: string, values: Readonly<Record<string, number>>): Sample[] {
   return Object.entries(values).map(([name, value]) => ({ labels: { [label]: name }, value }))
 }
@@ -84,7 +84,7 @@ function histogramLines({ name, series }: HistogramFamily): string[] {
   ])
 }
 
-/** OpenMetrics wants a point in each. */
+/** OpenMetrics requires a decimal point in every bucket bound. */
 function boundText(bound: number): string {
   return Number.isInteger(bound) ? `${bound}.0` : String(bound)
 }

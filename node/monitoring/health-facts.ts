@@ -12,7 +12,7 @@ export interface HealthFacts {
   readonly self: Pick<Self, HealthSelf>
   readonly now: number
   readonly startedEpochMs: number
-  /** Undefined: it answered when it was last polled. */
+  /** Undefined if the scheduler responded to the last poll. `words` is the error message. */
   readonly schedulerSilent: { readonly sinceEpochMs: number; readonly words: string } | undefined
   /** How tasks can reach the site's keys, unless the config accepts that. */
   readonly exposure?: Pick<Finding, 'text' | 'todo'> | undefined
@@ -20,14 +20,14 @@ export interface HealthFacts {
   readonly accountFaults?: readonly string[]
   /** Why tasks have no sandbox although bubblewrap is installed. */
   readonly sandboxFault?: string | undefined
-  /** Of the data directory; undefined: the system does not tell. */
+  /** Free space in the data directory; undefined if the system does not report it. */
   readonly diskBytesFree: number | undefined
   readonly spool: { readonly bytes: number; readonly bytesMax: number }
-  /** The longest commit of the last minutes, even if it has not ended. */
+  /** Duration of the longest recent commit, including one in progress. */
   readonly commitSeconds: number
-  /** When the root key was put on this machine; undefined: it is not here. */
+  /** When the root key was stored on this machine; undefined if it is not here. */
   readonly rootKeyEpochMs: number | undefined
-  /** Changed keys of the config that count only after a restart. */
+  /** Changed config keys that take effect only after a restart. */
   readonly restartKeys: readonly string[]
   /** Why the daemon would not start with the config file as it is on disk. */
   readonly configFault?: string | undefined

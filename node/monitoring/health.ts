@@ -1,5 +1,5 @@
-// Finds everything that is wrong at a site, for `gridnode health`, /healthz and the metrics. The
-// checks only read records and numbers that are there, and send no questions.
+// The health checks behind `gridnode health`, /healthz and the metrics. They only read existing
+// records and measurements, and send no requests.
 
 import type { SiteName } from '../../protocol/base/ids.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
@@ -26,7 +26,7 @@ import { claimCommand, peerRows } from '../views/site/site-view.ts'
 import type { HealthFacts } from './health-facts.ts'
 import { overdueDebts } from './overdue-debts.ts'
 
-interface Seen extends HealthFacts {
+interface CheckInput extends HealthFacts {
   readonly peers: readonly PeerRow[]
 }
 
@@ -34,19 +34,19 @@ type Found = Pick<Finding, 'text' | 'todo'> & Partial<Pick<Finding, 'count' | 's
 
 const minuteMs = 60_000
 const hourMs = 60 * minuteMs
-/** Of a credit limit, in thousandths. */
+/** Warning threshold for credit usage, in thousandths of the limit. */
 const creditPermille = 850n
 const clockOffMsMax = minuteMs
 const downMsMax = 5 * minuteMs
-/** Failed attempts of a link on demand, which take about `downMsMax` together. */
+/** Number of failed attempts to open an on-demand link, which together take about `downMsMax`. */
 const downTriesMax = 5
 
 export function healthOf(facts: HealthFacts): HealthResponse {
   const { tables, self, now } = facts
   const peers = peerRows(tables, self, now)
-  const seen: Seen = { ...facts, peers }
+  const input: CheckInput = { ...facts, peers }
   const findings = (Object.keys(healthChecks) as HealthCheck[]).flatMap((check): Finding[] => {
-    const found = checks[check](seen)
+    const found = checks[check](input)
     return found ? [{ check, severity: healthChecks[check], count: 1, ...found }] : []
   })
   const isAny = (severity: Severity): boolean => findings.some((one) => one.severity === severity)
@@ -62,7 +62,7 @@ export function healthOf(facts: HealthFacts): HealthResponse {
   }
 }
 
-const checks: Readonly<Record<HealthCheck, (seen: Seen) => Found | undefined>> = {
+const checks: Readonly<Record<HealthCheck, (input: CheckInput) => Found | undefined>> = {
   quarantine({ tables }) {
     const held = get(tables, 'quarantine', 'own')
     return (
@@ -74,14 +74,14 @@ const checks: Readonly<Record<HealthCheck, (seen: Seen) => Found | undefined>> =
     )
   },
 
-  evidence_own: (seen) => evidenceFound(seen, true),
+  evidence_own: (input) => checkEvidence(input, true),
 
   scheduler({ schedulerSilent, now }) {
     if (!schedulerSilent || now - schedulerSilent.sinceEpochMs < 10 * minuteMs) return undefined
-    const { sinceEpochMs, words } = schedulerSilent
+    const { sinceEpochMs, words: message } = schedulerSilent
     return {
-      text: `the scheduler has not answered for ${lasting(now - sinceEpochMs)}: ${words}`,
-      todo: 'try its own commands as the user of the node, such as squeue or qstat',
+      text: `the scheduler has not responded for ${formatElapsed(now - sinceEpochMs)}: ${message}`,
+      todo: "run a scheduler command such as squeue or qstat under the daemon's account",
       sinceEpochMs,
     }
   },
@@ -90,17 +90,17 @@ const checks: Readonly<Record<HealthCheck, (seen: Seen) => Found | undefined>> =
     if (diskBytesFree === undefined || diskBytesFree >= 2 ** 30) return undefined
     return {
       text:
-        `the disk of the data directory has ${formatBytes(diskBytesFree)} left; when it is ` +
-        'full, the node stops',
-      todo: 'make room there, or lower staging.spool_max',
+        `the data directory has only ${formatBytes(diskBytesFree)} of free disk space; the ` +
+        'daemon stops when the disk is full',
+      todo: 'free some disk space, or lower staging.spool_max',
     }
   },
 
   database({ commitSeconds }) {
     if (commitSeconds < 10) return undefined
     return {
-      text: `the database took ${Math.round(commitSeconds)} s to write once`,
-      todo: 'look at the disk of the data directory: iostat -x 5',
+      text: `a database commit took ${Math.round(commitSeconds)} s`,
+      todo: 'check the disk of the data directory: iostat -x 5',
     }
   },
 
@@ -108,8 +108,8 @@ const checks: Readonly<Record<HealthCheck, (seen: Seen) => Found | undefined>> =
     const found = refusedWork(tables, now)
     return (
       found && {
-        text: `the site takes no work: ${found.reason}`,
-        todo: 'mend what the scheduler says, then: gridnode reload',
+        text: `the site accepts no work: ${found.reason}`,
+        todo: 'fix the error that the scheduler reports, then run: gridnode reload',
         sinceEpochMs: found.sinceEpochMs,
       }
     )
@@ -136,7 +136,7 @@ const checks: Readonly<Record<HealthCheck, (seen: Seen) => Found | undefined>> =
       ? undefined
       : {
           text: `the daemon cannot reload or restart with its config file: ${configFault}`,
-          todo: 'fix gridnode.toml, then: gridnode reload',
+          todo: 'fix gridnode.toml, then run: gridnode reload',
         }
   },
 
@@ -158,7 +158,7 @@ const checks: Readonly<Record<HealthCheck, (seen: Seen) => Found | undefined>> =
     const [last] = decided
     if (last?.by !== 'nobody') return undefined
     return {
-      text: `the site's own program for prices does not answer: ${last.trouble}`,
+      text: `the pricing program is not responding: ${last.trouble}`,
       todo: 'gridnode bids',
       sinceEpochMs: last.epochMs,
     }
@@ -171,7 +171,7 @@ const checks: Readonly<Record<HealthCheck, (seen: Seen) => Found | undefined>> =
       return undefined
     }
     return {
-      text: `none of the ${peers.length} other sites can be reached`,
+      text: `none of the ${peers.length} other sites is reachable`,
       todo: 'gridnode peers --addresses',
     }
   },
@@ -181,7 +181,7 @@ const checks: Readonly<Record<HealthCheck, (seen: Seen) => Found | undefined>> =
     const down = peers
       .filter((row) => row.state === 'down' && isExpected(row))
       .map(({ site }) => ({ site: site as SiteName, downMs: unlinkedMs(site as SiteName) }))
-      // A site that is linked on demand may have been idle for days before one attempt failed.
+      // A site that is linked on demand may have been idle for days before a single attempt failed.
       .filter(
         ({ site, downMs }) =>
           downMs >= downMsMax &&
@@ -192,7 +192,7 @@ const checks: Readonly<Record<HealthCheck, (seen: Seen) => Found | undefined>> =
     return (
       first && {
         text:
-          `${first.site} is down: no connection for ${lasting(first.downMs)}` +
+          `${first.site} is down: no connection for ${formatElapsed(first.downMs)}` +
           andMore(down.length),
         todo: 'gridnode peers --addresses',
         count: down.length,
@@ -202,14 +202,15 @@ const checks: Readonly<Record<HealthCheck, (seen: Seen) => Found | undefined>> =
   },
 
   address({ tables, peers }) {
-    const told = get(tables, 'addresses', 'own') ?? []
+    const announced = get(tables, 'addresses', 'own') ?? []
     const elsewhere = peers.filter(({ addresses }) => addresses.some((one) => !isLoopback(one)))
-    if (told.length === 0 || !told.every(isLoopback) || elsewhere.length === 0) return undefined
+    if (announced.length === 0 || !announced.every(isLoopback) || elsewhere.length === 0)
+      return undefined
     return {
       text:
-        `this site tells others only ${told[0]}, which is this machine itself, and ` +
-        `${elsewhere.length} other sites are elsewhere: none of them can link to it`,
-      todo: 'set network.announce to an address that they can reach, and start the node again',
+        `this site advertises only the loopback address ${announced[0]}, so ${elsewhere.length} ` +
+        'sites on other machines cannot connect to it',
+      todo: 'set network.announce to an address that they can reach, then restart the daemon',
       count: elsewhere.length,
     }
   },
@@ -221,13 +222,13 @@ const checks: Readonly<Record<HealthCheck, (seen: Seen) => Found | undefined>> =
       .toSorted((a, b) => Math.abs(b.aheadMs) - Math.abs(a.aheadMs))
     const [worst] = off
     if (!worst) return undefined
-    const by = `${lasting(Math.abs(worst.aheadMs))} ${worst.aheadMs > 0 ? 'ahead of' : 'behind'}`
-    // With only one peer nobody knows whose clock is wrong.
+    const by = `${formatElapsed(Math.abs(worst.aheadMs))} ${worst.aheadMs > 0 ? 'ahead of' : 'behind'}`
+    // With only one peer it is impossible to determine which clock is wrong.
     const isOurs = offsets.length > 1 && 2 * off.length > offsets.length
     return {
       text: isOurs
-        ? `the clock of this machine is ${by} most other sites (${instant(now)})`
-        : `this clock is ${by} that of ${worst.site}`,
+        ? `this machine's clock is ${by} most other sites (${formatTime(now)})`
+        : `this machine's clock is ${by} that of ${worst.site}`,
       todo: 'timedatectl',
       count: off.length,
     }
@@ -237,13 +238,13 @@ const checks: Readonly<Record<HealthCheck, (seen: Seen) => Found | undefined>> =
     if (bytes * 10 <= bytesMax * 9) return undefined
     const part = Math.floor((100 * bytes) / bytesMax)
     return {
-      text: `inputs and results fill ${part} % of staging.spool_max (${formatBytes(bytesMax)})`,
+      text: `inputs and results use ${part}% of staging.spool_max (${formatBytes(bytesMax)})`,
       todo: 'raise staging.spool_max, or lower staging.keep_results',
     }
   },
 
-  credit_received: (seen) => creditFound(seen, 'received'),
-  credit_given: (seen) => creditFound(seen, 'given'),
+  credit_received: (input) => checkCredit(input, 'received'),
+  credit_given: (input) => checkCredit(input, 'given'),
 
   claims({ tables, self, now }) {
     const due = openRows(tables, self.site, now).filter(
@@ -253,8 +254,8 @@ const checks: Readonly<Record<HealthCheck, (seen: Seen) => Found | undefined>> =
     return (
       first && {
         text:
-          `${due.length === 1 ? 'a claim or payment is' : `${due.length} claims or payments are`}` +
-          ` past due and wait for this site, first with ${first.site}: ${first.detail}`,
+          `${due.length === 1 ? 'a claim or payment is' : `${due.length} claims or payments are`} ` +
+          `past due and awaiting action by this site, first with ${first.site}: ${first.detail}`,
         todo: 'gridnode ledger open',
         count: due.length,
         sinceEpochMs: first.dueEpochMs ?? first.sinceEpochMs,
@@ -273,7 +274,7 @@ const checks: Readonly<Record<HealthCheck, (seen: Seen) => Found | undefined>> =
     return {
       text:
         `${who} ${formatCredits(first.microcredits)}, overdue since ` +
-        `${instant(first.dueEpochMs).slice(0, 10)}${andMore(debts.length)}`,
+        `${formatTime(first.dueEpochMs).slice(0, 10)}${andMore(debts.length)}`,
       todo: `gridnode balance ${first.site}`,
       count: debts.length,
       sinceEpochMs: first.dueEpochMs,
@@ -281,7 +282,7 @@ const checks: Readonly<Record<HealthCheck, (seen: Seen) => Found | undefined>> =
   },
 
   peer({ peers }) {
-    // A clock that is off has a check of its own.
+    // Clock skew has its own check.
     const troubled = peers.filter(({ problem }) => problem && problem.reason !== 'clock')
     const [first] = troubled
     if (!first) return undefined
@@ -301,13 +302,13 @@ const checks: Readonly<Record<HealthCheck, (seen: Seen) => Found | undefined>> =
     ).length
     if (here >= quorum || now - startedEpochMs < 2 * minuteMs) return undefined
     return {
-      text: `${here} of ${witnesses.length} witnesses can be reached, allocations need ${quorum}`,
+      text: `${here} of ${witnesses.length} witnesses are reachable, but allocations require ${quorum}`,
       todo: 'gridnode federation',
       count: quorum - here,
     }
   },
 
-  evidence: (seen) => evidenceFound(seen, false),
+  evidence: (input) => checkEvidence(input, false),
 
   results({ tables, self, now }) {
     const since = now - (self.keepResultsSeconds * 1000) / 2
@@ -322,8 +323,9 @@ const checks: Readonly<Record<HealthCheck, (seen: Seen) => Found | undefined>> =
     return (
       first && {
         text:
-          `results for ${first.home} wait since ${lasting(now - first.endedEpochMs)}, and go ` +
-          `after ${lasting(self.keepResultsSeconds * 1000)}${andMore(waiting.length)}`,
+          `results for ${first.home} have been undelivered for ` +
+          `${formatElapsed(now - first.endedEpochMs)} and are deleted after ` +
+          `${formatElapsed(self.keepResultsSeconds * 1000)}${andMore(waiting.length)}`,
         todo: 'gridnode peers --addresses',
         count: waiting.length,
         sinceEpochMs: first.endedEpochMs,
@@ -343,7 +345,7 @@ const checks: Readonly<Record<HealthCheck, (seen: Seen) => Found | undefined>> =
           text: `${
             lastEpochMs === undefined
               ? 'no backup of this site is recorded'
-              : `the last backup is ${lasting(now - lastEpochMs)} old`
+              : `the last backup is ${formatElapsed(now - lastEpochMs)} old`
           }; notify.backup_age is ${formatDuration(ageSecondsMax)}`,
           todo: 'gridnode backup DIR',
           sinceEpochMs: dueEpochMs,
@@ -353,8 +355,10 @@ const checks: Readonly<Record<HealthCheck, (seen: Seen) => Found | undefined>> =
   root_key({ rootKeyEpochMs, now }) {
     if (rootKeyEpochMs === undefined || now - rootKeyEpochMs < 24 * hourMs) return undefined
     return {
-      text: 'the root key lies on this machine: whoever steals it can speak for the site for ever',
-      todo: 'move keys/root.key to a safe place that is not this machine',
+      text:
+        'the root key is stored on this machine; if it is stolen, the site can be impersonated ' +
+        'permanently',
+      todo: 'move keys/root.key to secure storage off this machine',
       sinceEpochMs: rootKeyEpochMs,
     }
   },
@@ -364,15 +368,15 @@ const checks: Readonly<Record<HealthCheck, (seen: Seen) => Found | undefined>> =
     if (found) {
       const why = found.reason === '' ? '' : `: ${found.reason}`
       return {
-        text: `the site takes no new work${why}`,
+        text: `the site accepts no new work${why}`,
         todo: 'gridnode undrain',
         sinceEpochMs: found.sinceEpochMs,
       }
     }
     return self.draining
       ? {
-          text: 'the site takes no new work: scheduler.draining is true',
-          todo: 'take it out of gridnode.toml, then: gridnode reload',
+          text: 'the site accepts no new work: scheduler.draining is true',
+          todo: 'remove it from gridnode.toml, then run: gridnode reload',
         }
       : undefined
   },
@@ -381,22 +385,25 @@ const checks: Readonly<Record<HealthCheck, (seen: Seen) => Found | undefined>> =
     if (restartKeys.length === 0) return undefined
     const named = restartKeys.slice(0, 5).join(', ')
     return {
-      text: `changed in the config, and counts after a start: ${named}`,
-      todo: 'start the node again; running jobs go on',
+      text: `config changes require a restart: ${named}`,
+      todo: 'restart the daemon; running jobs are not affected',
       count: restartKeys.length,
     }
   },
 }
 
-/** False for a member that the administrator has closed or retired. */
+/** Returns false for a member that the administrator has closed or retired. */
 function isExpected({ closed }: PeerRow): boolean {
   return !closed
 }
 
-/** Leaves out what is over: lies of an earlier epoch of ours, and sites with new credit. */
-function evidenceFound({ tables, self }: Seen, isOwn: boolean): Found | undefined {
+/**
+ * Reports unresolved evidence. Evidence from an earlier epoch of this site, or against a site that
+ * has since been given new credit, is ignored.
+ */
+function checkEvidence({ tables, self }: CheckInput, isOwn: boolean): Found | undefined {
   const view = viewOf(tables)
-  const kept = sorted(tables, 'evidence')
+  const unresolved = sorted(tables, 'evidence')
     .map(([, one]) => one)
     .filter(
       ({ accused, epoch }) =>
@@ -404,20 +411,21 @@ function evidenceFound({ tables, self }: Seen, isOwn: boolean): Found | undefine
         (isOwn ? epoch === self.signer.epoch : isFrozen(view, accused)),
     )
     .toSorted((a, b) => a.epochMs - b.epochMs)
-  const [first] = kept
+  const [first] = unresolved
   return (
     first && {
       text: isOwn
-        ? `there is proof that this site contradicted itself: ${first.what}`
-        : `there is proof that ${first.accused} lied: ${first.what}${andMore(kept.length)}`,
+        ? `there is evidence that this site contradicted itself: ${first.what}`
+        : `there is evidence that ${first.accused} misbehaved: ` +
+          `${first.what}${andMore(unresolved.length)}`,
       todo: `gridnode evidence ${first.accused}`,
-      count: kept.length,
+      count: unresolved.length,
       sinceEpochMs: first.epochMs,
     }
   )
 }
 
-/** How much of a credit limit is owed or held, in thousandths. */
+/** Returns the part of a credit limit that is owed or reserved, in thousandths. */
 export function creditUsed(
   tables: Tables,
   creditor: SiteName,
@@ -430,8 +438,8 @@ export function creditUsed(
   return used > 0n ? (used * 1000n) / limit : 0n
 }
 
-function creditFound(
-  { tables, self, peers }: Seen,
+function checkCredit(
+  { tables, self, peers }: CheckInput,
   direction: 'received' | 'given',
 ): Found | undefined {
   const near = peers
@@ -446,17 +454,19 @@ function creditFound(
     .toSorted((a, b) => Number(b.used - a.used))
   const [first] = near
   if (!first) return undefined
-  const part = `${first.used / 10n} % used`
+  const part = `${first.used / 10n}% used`
   return direction === 'given'
     ? {
         text:
-          `the credit that ${first.site} has here is ${part}${andMore(near.length)}; beyond it ` +
-          'its jobs do not run here',
-        todo: `gridnode ledger credit ${first.site} AMOUNT, or ask it to pay`,
+          `the credit limit of ${first.site} at this site is ${part}${andMore(near.length)}; ` +
+          'at the limit its jobs are refused until it pays or the limit is raised',
+        todo: `gridnode ledger credit ${first.site} AMOUNT`,
         count: near.length,
       }
     : {
-        text: `credit with ${first.site} is ${part}${andMore(near.length)}; beyond it no jobs go there`,
+        text:
+          `this site's credit limit at ${first.site} is ${part}${andMore(near.length)}; at the ` +
+          'limit no jobs are placed there',
         todo: `gridnode balance ${first.site}`,
         count: near.length,
       }
@@ -466,10 +476,10 @@ function andMore(count: number): string {
   return count > 1 ? ` (+${count - 1})` : ''
 }
 
-function lasting(milliseconds: number): string {
+function formatElapsed(milliseconds: number): string {
   return formatDuration(Math.round(milliseconds / 1000))
 }
 
-function instant(epochMs: number): string {
+function formatTime(epochMs: number): string {
   return new Date(epochMs).toISOString().replace(/\.\d+/, '')
 }

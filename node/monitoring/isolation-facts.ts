@@ -1,4 +1,5 @@
-// Tells `health` whether tasks can reach the site's keys, and whether its job accounts work.
+// Determines for the health checks whether tasks can reach the site's keys, and whether the job
+// accounts work.
 
 import { resolve } from 'node:path'
 import type { Config } from '../config/config.ts'
@@ -13,7 +14,7 @@ export function openIsolationFacts(parts: {
   config(): Config
 }): (config: Config) => Promise<Pick<HealthFacts, 'exposure' | 'accountFaults'>> {
   const { directory, driver } = parts
-  // These two take effect at a restart.
+  // These two sections take effect only after a restart.
   const { scheduler, staging } = parts.config()
   const check = openAccountCheck(
     driver.kind === 'embedded' ? undefined : resolve(directory, staging.jobsDirectory),
@@ -41,8 +42,8 @@ function exposureOf(config: Config, isSandboxed: boolean): HealthFacts['exposure
   }
   const text = {
     all: "tasks run under the daemon's account without a sandbox and can read this site's keys",
-    own: 'the site takes no guest jobs: they would run as the daemon without a sandbox',
-    none: 'the site takes no jobs: they would run as the daemon without a sandbox',
+    own: 'the site accepts no guest jobs: they would run as the daemon without a sandbox',
+    none: 'the site accepts no jobs: they would run as the daemon without a sandbox',
   }[unisolatedUse(config)]
   const fix = isEmbedded
     ? 'install bubblewrap and restart the daemon'

@@ -1,8 +1,8 @@
-// Computes a site's metrics for Prometheus, from memory only: the index, the tally and single
-// records. A scrape never goes through all tasks, and does not ask the scheduler.
+// Computes a site's Prometheus metrics from memory only: the index, the tally and individual
+// records. A scrape never iterates over all tasks and never queries the scheduler.
 //
-// Invariant: the number of series is bounded, whatever the number of jobs, users and sites. No
-// label names a user, a job, a contract, a project, a queue or an address.
+// Invariant: the number of series is bounded regardless of the number of jobs, users and sites. No
+// label contains a user, job, contract, project, queue or address.
 
 import type { JobId } from '../../protocol/base/ids.ts'
 import { rangesSize } from '../../protocol/base/ranges.ts'
@@ -29,9 +29,9 @@ export interface MetricsFacts extends MoneyFacts {
   readonly health: HealthResponse
   readonly schedulerAnswers: boolean
   readonly counters: Readonly<Record<string, number>>
-  /** Counters of the servers, by door. */
+  /** Server counters by listener. The metrics label for a listener is `door`. */
   readonly doors: Readonly<Record<string, Readonly<Record<string, number>>>>
-  /** Of the console, that somebody looks at. */
+  /** Number of console pages being viewed. */
   readonly consolePages: number
   readonly spool: { readonly bytes: number; readonly bytesMax: number }
   readonly diskBytesFree: number | undefined
@@ -51,7 +51,7 @@ export function metricsOf(facts: MetricsFacts): AnyFamily[] {
     ...jobFamilies(facts),
     ...marketFamilies(facts),
     ...moneyFamilies(facts),
-    ...nodeFamilies(facts),
+    ...daemonFamilies(facts),
   ]
 }
 
@@ -81,20 +81,20 @@ function siteFamilies(facts: MetricsFacts): AnyFamily[] {
   }
   const counts = new Map(health.findings.map(({ check, count }) => [check as string, count]))
   return [
-    gauge('build_info', 'The program and the site; always 1.', { labels, value: 1 }),
-    gauge('start_time_seconds', 'When the node started, since 1970.', {
+    gauge('build_info', 'Version and site information, as labels. Always 1.', { labels, value: 1 }),
+    gauge('start_time_seconds', 'Start time of the daemon, in seconds since the Unix epoch.', {
       value: facts.startedEpochMs / 1000,
     }),
     gauge(
       'last_backup_time_seconds',
-      'When the last backup ended, since 1970; 0 if there is none.',
+      'Completion time of the last backup, in seconds since the Unix epoch; 0 if there is none.',
       { value: lastBackupEpochMs / 1000 },
     ),
-    gauge('ready', '1 when the node answers.', { value: Number(facts.isReady) }),
-    gauge('drained', '1 when the site takes no new work.', { value: Number(isDrained) }),
+    gauge('ready', '1 if the daemon is ready to serve requests.', { value: Number(facts.isReady) }),
+    gauge('drained', '1 if the site accepts no new work.', { value: Number(isDrained) }),
     gauge(
       'problems',
-      'What gridnode health finds, by check.',
+      'Number of problems found by gridnode health, by check.',
       ...Object.entries(healthChecks).map(([check, severity]) => ({
         labels: { check, severity },
         value: counts.get(check) ?? 0,
@@ -138,36 +138,40 @@ function jobFamilies({ tables, overview, tally, now, self }: MetricsFacts): AnyF
   return [
     gauge(
       'jobs',
-      'Open jobs of users of this site.',
+      'Number of open jobs of local users, by state.',
       ...by('state', jobs as Record<string, number>),
     ),
-    counter('jobs_ended', 'Jobs of users of this site that ended.', ...by('outcome', tally.ended)),
+    counter(
+      'jobs_ended',
+      'Number of finished jobs of local users, by outcome.',
+      ...by('outcome', tally.ended),
+    ),
     gauge(
       'tasks',
-      'Tasks of open jobs, by what they do and where.',
+      'Number of tasks of open jobs, by state and location.',
       { labels: { state: 'waiting', place: 'none' }, value: waiting },
       { labels: { state: 'held', place: 'none' }, value: held },
       ...tasks,
     ),
     gauge(
       'hosted_tasks',
-      'Tasks at this site, by whose users they are.',
+      'Number of tasks at this site, by state and origin.',
       ...Object.entries(hosted).flatMap(([home, states]) =>
         Object.entries(states).map(([state, value]) => ({ labels: { state, home }, value })),
       ),
     ),
     timed(
       'job_start_wait_seconds',
-      'From the submission of a job to the start of its first task.',
+      'Time from the submission of a job to the start of its first task.',
       { all: tally.startWait },
     ),
-    gauge('oldest_wait_seconds', 'Of the open job that waits longest with nothing placed.', {
+    gauge('oldest_wait_seconds', 'Age of the oldest open job with no placed task.', {
       value: Math.max(0, now - oldestMs) / 1000,
     }),
   ]
 }
 
-/** Reasons of refusals are closed words of the protocol. */
+/** Refusal reasons are a fixed set in the protocol, so the label is bounded. */
 const refusedPrefix = 'call_refused_'
 
 function marketFamilies(facts: MetricsFacts): AnyFamily[] {
@@ -180,7 +184,7 @@ function marketFamilies(facts: MetricsFacts): AnyFamily[] {
     }))
   const capacity = get(tables, 'capacity', 'own')
   const { coresFree = 0, coresTotal = 0, memoryMibFree = 0, memoryMibTotal = 0 } = capacity ?? {}
-  // The rule only reads, so a part of a turn is enough.
+  // The pricing rule only reads, so a partial turn is sufficient.
   const turn = { view: viewOf(tables), self, now } as unknown as Turn
   const prices = postedPrices(turn)
   const posted = prices && {
@@ -192,23 +196,23 @@ function marketFamilies(facts: MetricsFacts): AnyFamily[] {
   return [
     counter(
       'auctions',
-      'Rounds for jobs of this site, by what came of them.',
+      'Number of auction rounds for jobs of this site, by result.',
       ...by('result', tally.rounds),
     ),
     counter(
       'calls',
-      'Calls of other sites for bids, by the answer.',
+      'Number of calls for bids from other sites, by response.',
       { labels: { answer: 'bid', reason: '' }, value: counters['bids_made'] ?? 0 },
       ...refused,
     ),
     gauge(
       'cores',
-      'Cores that the scheduler has for the federation.',
+      'Number of cores that the scheduler provides to the federation.',
       ...by('state', { free: coresFree, used: Math.max(0, coresTotal - coresFree) }),
     ),
     gauge(
       'memory_bytes',
-      'Memory that the scheduler has for the federation.',
+      'Memory that the scheduler provides to the federation.',
       ...by('state', {
         free: memoryMibFree * 2 ** 20,
         used: Math.max(0, memoryMibTotal - memoryMibFree) * 2 ** 20,
@@ -224,67 +228,67 @@ function marketFamilies(facts: MetricsFacts): AnyFamily[] {
         ),
       ),
     ),
-    gauge('price_factor_ratio', 'What is asked now against the posted prices.', {
+    gauge('price_factor_ratio', 'Ratio of the current prices to the posted prices.', {
       value: loadFactor(turn, prices?.factor_permille_max ?? 1_000) / 1000,
     }),
     counter(
       'core_seconds',
-      'Time of cores that was set apart here, by whose users had it.',
+      'Core time allocated at this site, by origin of the job.',
       ...by('home', tally.coreSeconds),
     ),
   ]
 }
 
-function nodeFamilies(facts: MetricsFacts): AnyFamily[] {
+function daemonFamilies(facts: MetricsFacts): AnyFamily[] {
   const { measures, counters, doors, spool, diskBytesFree, process } = facts
   const transfer = {
     in: counters['fetchBytesReceived'] ?? 0,
     out: counters['fetchBytesServed'] ?? 0,
   }
   return [
-    gauge('scheduler_up', '1 if the scheduler answered when it was last asked.', {
+    gauge('scheduler_up', '1 if the scheduler responded to the last query.', {
       value: Number(facts.schedulerAnswers),
     }),
     timed(
       'scheduler_call_duration_seconds',
-      'How long the scheduler took.',
+      'Duration of scheduler calls.',
       measures.scheduler,
       'call',
     ),
     counter(
       'transfer_bytes',
-      'Files of jobs that went between sites.',
+      'Bytes of job files transferred between sites.',
       ...by('direction', transfer),
     ),
     gauge(
       'spool_bytes',
-      'What inputs and results take, and the most that they may.',
+      'Disk space used by inputs and results, and its limit.',
       ...by('part', { used: spool.bytes, limit: spool.bytesMax }),
     ),
     gauge(
       'disk_free_bytes',
-      'Of the disk of the data directory.',
+      'Free disk space in the data directory.',
       ...(diskBytesFree === undefined ? [] : [{ value: diskBytesFree }]),
     ),
-    timed('commit_duration_seconds', 'How long one synced write of the database took.', {
+    timed('commit_duration_seconds', 'Duration of synchronous database commits.', {
       all: measures.commit,
     }),
-    gauge('loop_delay_seconds', 'How late the node was to do something, at the worst, lately.', {
+    gauge('loop_delay_seconds', 'Maximum recent event loop delay of the daemon.', {
       value: measures.delay.worst(),
     }),
     counter(
       'api_requests',
-      'Requests to the sockets and ports of the node.',
+      'Number of requests to the daemon, by listener and result.',
       ...Object.entries(doors).flatMap(([door, counts]) =>
-        answersOf(counts).map(([answer, value]) => ({ labels: { door, answer }, value })),
+        requestResults(counts).map(([answer, value]) => ({ labels: { door, answer }, value })),
       ),
     ),
-    gauge('console_pages', 'Pages of the web console that people look at.', {
+    gauge('console_pages', 'Number of web console pages being viewed.', {
       value: facts.consolePages,
     }),
     counter(
       'notifications',
-      'Messages to owners, and usage records.',
+      'Number of notifications and usage records, by delivery result.',
       ...by('result', {
         sent: counters['notices_given'] ?? 0,
         failed: counters['notices_given_up'] ?? 0,
@@ -293,33 +297,33 @@ function nodeFamilies(facts: MetricsFacts): AnyFamily[] {
     ),
     counter(
       'events',
-      'The counters of gridnode version --json.',
+      'The counters reported by gridnode version --json.',
       ...by('event', eventsOf(counters)),
     ),
     {
       ...counter('', ''),
       name: 'process_cpu_seconds',
-      help: 'Processor time of the node.',
+      help: 'CPU time used by the daemon.',
       samples: [{ value: process.cpuSeconds }],
     },
     {
       ...gauge('', ''),
       name: 'process_resident_memory_bytes',
-      help: 'Memory of the node.',
+      help: 'Resident memory of the daemon.',
       samples: [{ value: process.residentBytes }],
     },
     {
       ...gauge('', ''),
       name: 'process_open_fds',
-      help: 'Open files of the node.',
+      help: 'Number of open file descriptors of the daemon.',
       samples: process.openFiles === undefined ? [] : [{ value: process.openFiles }],
     },
   ]
 }
 
-function answersOf(counts: Readonly<Record<string, number>>): [string, number][] {
-  const sum = (isMeant: (name: string) => boolean): number =>
-    Object.entries(counts).reduce((all, [name, value]) => all + (isMeant(name) ? value : 0), 0)
+function requestResults(counts: Readonly<Record<string, number>>): [string, number][] {
+  const sum = (matches: (name: string) => boolean): number =>
+    Object.entries(counts).reduce((all, [name, value]) => all + (matches(name) ? value : 0), 0)
   const failed = sum((name) => name === 'api_refused_internal')
   const refused = sum((name) => name.startsWith('api_refused_')) - failed
   const ok = Math.max(0, sum((name) => name === 'api_requests') - refused - failed)
@@ -332,13 +336,13 @@ function answersOf(counts: Readonly<Record<string, number>>): [string, number][]
 
 const eventNames = counterGroups.flatMap(({ counters }) => Object.keys(counters))
 const plainNames = new Set(eventNames.filter((name) => !name.endsWith('…')))
-/** The longest first, so that the most exact one is found. */
+/** Longest first, so that the most specific prefix matches. */
 const openNames = eventNames
   .filter((name) => name.endsWith('_…'))
   .map((name) => name.slice(0, -1))
   .toSorted((a, b) => b.length - a.length)
 
-/** A counter has a series only if the table of counters names it: others are summed up. */
+/** Maps counters to series. Counters that are not in the counter table are summed as `other`. */
 export function eventsOf(counters: Readonly<Record<string, number>>): Record<string, number> {
   const events: Record<string, number> = { other: 0 }
   for (const name of [...plainNames, ...openNames]) events[eventName(name)] = 0

@@ -1,19 +1,20 @@
-// How many pages of the console people look at. Each browser says it with its question for changes,
-// which it asks again within half a minute; what is not told of again is closed or hidden.
+// Counts the console pages being viewed. Each browser reports its number with every request for
+// changes, which it repeats within half a minute. Pages that are no longer reported are closed or
+// hidden.
 
 import { clock as systemClock } from '../system/clock.ts'
 
-const goodMs = 40_000
+const validMs = 40_000
 const browsersMax = 10_000
 
 export interface OpenPages {
-  /** `browser`: its key. */
+  /** Records a report. `browser` is the browser's key. */
   seen(browser: string, pages: number): void
   count(): number
 }
 
 export function openPagesSeen(clock: Pick<typeof systemClock, 'now'> = systemClock): OpenPages {
-  /** The browser that asked last stands last. */
+  /** Ordered by the time of the last report. */
   const browsers = new Map<string, { readonly pages: number; readonly untilEpochMs: number }>()
   const dropOld = (): void => {
     for (const [browser, { untilEpochMs }] of browsers) {
@@ -24,7 +25,7 @@ export function openPagesSeen(clock: Pick<typeof systemClock, 'now'> = systemClo
   return {
     seen(browser, pages) {
       browsers.delete(browser)
-      browsers.set(browser, { pages, untilEpochMs: clock.now() + goodMs })
+      browsers.set(browser, { pages, untilEpochMs: clock.now() + validMs })
       dropOld()
     },
     count() {

@@ -27,7 +27,7 @@ export function overdueDebts(
 ): OverdueDebt[] {
   const view = viewOf(tables)
   const charges = new Map<string, Charge[]>()
-  // Charges from before the monthly sums were kept are dated to the first month that has any.
+  // Charges that predate the monthly sums are dated to the first month that has sums.
   let otherwiseEpochMs = now
   for (const [, { month, home, site, amount, granted }] of view.entries('usageMonths')) {
     const epochMs = monthStart(month)

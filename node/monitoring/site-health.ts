@@ -1,5 +1,5 @@
-// Gathers facts about the machine for the checks of health.ts, and keeps the result for some
-// seconds, however many ask. What an administrator has just mended is gone at once.
+// Collects facts about the machine for the checks in health.ts, and caches the result for a few
+// seconds. A config change, drain or backup invalidates the cache, so a fix shows immediately.
 
 import { statSync } from 'node:fs'
 import { stat, statfs } from 'node:fs/promises'
@@ -32,21 +32,21 @@ export interface SiteHealthParts {
   readonly startedEpochMs: number
   /** Why a valid config is unusable at this site. */
   configRefusal(config: Config): string | undefined
-  /** As it counts now. */
+  /** Returns the config currently in effect. */
   config(): Config
-  /** Keys that were changed and count after a start. */
+  /** Returns the changed keys that take effect only after a restart. */
   restartKeys(): readonly string[]
 }
 
 export interface SiteHealth {
   look(): Promise<HealthResponse>
-  /** Whether the node still writes: no batch has taken half a minute. */
+  /** Returns whether the daemon can still write: no commit has been pending for half a minute. */
   isAlive(): boolean
   diskBytesFree(): Promise<number | undefined>
   lastBackupEpochMs(): number | undefined
 }
 
-interface Kept {
+interface CachedHealth {
   readonly atMs: number
   readonly config: Config
   readonly drainedEpochMs: number | undefined
@@ -55,13 +55,13 @@ interface Kept {
   readonly answer: Promise<HealthResponse>
 }
 
-const keptMs = 5_000
+const cacheMs = 5_000
 const commitSecondsMax = 30
 
 export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
   const { directory, self, loop, measures } = parts
   const isolationFacts = openIsolationFacts(parts)
-  let kept: Kept | undefined
+  let cached: CachedHealth | undefined
   const diskBytesFree = async (): Promise<number | undefined> =>
     statfs(directory).then(
       ({ bavail, bsize }) => bavail * bsize,
@@ -71,7 +71,7 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
   const configPath = join(directory, configFileName)
   const lastBackupEpochMs = (): number | undefined => readLastBackup(directory)?.atEpochMs
 
-  const look = async (): Promise<HealthResponse> => {
+  const runChecks = async (): Promise<HealthResponse> => {
     const [disk, rootKeyEpochMs, siteCreatedEpochMs] = await Promise.all([
       diskBytesFree(),
       stat(keyPath(directory, 'root')).then(
@@ -128,11 +128,13 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
       const drainedEpochMs = drainedByHand(loop.tables)?.sinceEpochMs
       const stamp = `${fileStamp(configPath)} ${lastBackupEpochMs()}`
       const isSame =
-        kept?.config === config && kept.drainedEpochMs === drainedEpochMs && kept.stamp === stamp
-      if (!kept || !isSame || atMs - kept.atMs > keptMs) {
-        kept = { atMs, config, drainedEpochMs, stamp, answer: look() }
+        cached?.config === config &&
+        cached.drainedEpochMs === drainedEpochMs &&
+        cached.stamp === stamp
+      if (!cached || !isSame || atMs - cached.atMs > cacheMs) {
+        cached = { atMs, config, drainedEpochMs, stamp, answer: runChecks() }
       }
-      return kept.answer
+      return cached.answer
     },
     isAlive: () => measures.commit.pending() < commitSecondsMax,
     diskBytesFree,

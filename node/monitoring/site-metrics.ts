@@ -1,4 +1,4 @@
-// Writes the metrics of a running site as text, at most once in five seconds, however many ask.
+// Serves the metrics of a running site as text, recomputing them at most once every five seconds.
 
 import { readdir, readFile } from 'node:fs/promises'
 import type { Self } from '../../protocol/machine/model/tables.ts'
@@ -19,7 +19,7 @@ import type { SiteHealth } from './site-health.ts'
 import type { Tally } from './tally.ts'
 
 export interface SiteMetricsParts {
-  /** As the config is now. */
+  /** Reflects the current config. */
   self(): Self
   readonly loop: Loop
   readonly overview: Overview
@@ -37,23 +37,23 @@ export interface SiteMetricsParts {
 export interface SiteMetrics {
   text(accept: string): Promise<{ readonly type: string; readonly text: string }>
   readonly pages: OpenPages
-  /** Counts what this door answers. */
+  /** Adds a listener's request counters to the metrics. */
   addDoor(name: string, counters: () => Readonly<Record<string, number>>): void
 }
 
-type Made = ReturnType<typeof metricsOf>
+type Families = ReturnType<typeof metricsOf>
 
-const keptMs = 5_000
+const cacheMs = 5_000
 
 export function openSiteMetrics(parts: SiteMetricsParts): SiteMetrics {
   const { loop, driver, health, chunks } = parts
-  const doors = new Map<string, () => Readonly<Record<string, number>>>()
+  const listeners = new Map<string, () => Readonly<Record<string, number>>>()
   const pages = openPagesSeen()
-  let kept: { readonly atMs: number; readonly made: Promise<Made> } | undefined
+  let cached: { readonly atMs: number; readonly made: Promise<Families> } | undefined
 
-  const make = async (): Promise<Made> => {
+  const collect = async (): Promise<Families> => {
     const config = parts.config()
-    const [answer, diskBytesFree, openFiles] = await Promise.all([
+    const [healthResponse, diskBytesFree, openFiles] = await Promise.all([
       health.look(),
       health.diskBytesFree(),
       readdir('/proc/self/fd').then(
@@ -68,10 +68,10 @@ export function openSiteMetrics(parts: SiteMetricsParts): SiteMetrics {
       self: parts.self(),
       now: clock.now(),
       isReady: true,
-      health: answer,
+      health: healthResponse,
       schedulerAnswers: driver.silence() === undefined,
       counters: parts.counters(),
-      doors: Object.fromEntries([...doors].map(([name, counters]) => [name, counters()])),
+      doors: Object.fromEntries([...listeners].map(([name, counters]) => [name, counters()])),
       consolePages: pages.count(),
       spool: { bytes: chunks.usage().bytes, bytesMax: config.staging.spoolBytesMax },
       diskBytesFree,
@@ -88,18 +88,18 @@ export function openSiteMetrics(parts: SiteMetricsParts): SiteMetrics {
   return {
     async text(accept) {
       const atMs = clock.monotonicMs()
-      if (!kept || atMs - kept.atMs > keptMs) kept = { atMs, made: make() }
+      if (!cached || atMs - cached.atMs > cacheMs) cached = { atMs, made: collect() }
       const format: Format = accept.includes('application/openmetrics-text')
         ? 'openmetrics'
         : 'classic'
-      return { type: contentTypes[format], text: exposition(await kept.made, format) }
+      return { type: contentTypes[format], text: exposition(await cached.made, format) }
     },
     pages,
-    addDoor: (name, counters) => void doors.set(name, counters),
+    addDoor: (name, counters) => void listeners.set(name, counters),
   }
 }
 
-/** For monitoring programs, if the config says so. */
+/** Starts the server for monitoring systems, if one is configured. */
 export async function serveMetrics({
   config,
   opened,
@@ -119,7 +119,7 @@ export async function serveMetrics({
   const server = opened.add(
     await startMonitor({
       listen,
-      token: tokenIn(tokenFile),
+      token: tokenReader(tokenFile),
       metrics: (accept) => metrics.text(accept),
       isAlive: () => health.isAlive(),
       isReady: () => isReady,
@@ -131,11 +131,14 @@ export async function serveMetrics({
     },
   )
   metrics.addDoor('metrics', () => server.counters())
-  logger.info('metrics are served', { host: listen.host, port: server.port })
+  logger.info('serving metrics', { host: listen.host, port: server.port })
 }
 
-/** The first line of a file, which may be changed at any time; '' while it cannot be read. */
-function tokenIn(path: string): () => string | undefined {
+/**
+ * Returns a reader of the first line of a file that may change at any time. It yields '' while the
+ * file is unreadable.
+ */
+function tokenReader(path: string): () => string | undefined {
   if (path === '') return () => undefined
   let [token, readMs] = ['', -Infinity]
   const read = (): void => {

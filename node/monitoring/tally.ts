@@ -1,5 +1,6 @@
-// Counts since the node's start what the metrics need and no record has: ended jobs, rounds, waits,
-// core time, credits. The loop passes each write before it is applied.
+// Counts, since the daemon started, the events that the metrics need but no record stores: finished
+// jobs, auction rounds, wait times, core time and credits. The loop passes each write here before
+// applying it.
 
 import { rangesSize } from '../../protocol/base/ranges.ts'
 import type { Tables, Write } from '../../protocol/base/tables.ts'
@@ -18,15 +19,18 @@ export interface Tally {
   writing(writes: readonly Write[]): void
   readonly ended: Record<'done' | 'failed' | 'cancelled' | 'expired', number>
   readonly rounds: Record<'placed' | 'part' | 'nothing', number>
-  /** From the submission of a job to the start of its first task. */
+  /** Time from the submission of a job to the start of its first task. */
   readonly startWait: Histogram
-  /** For own jobs and for those of other sites. */
+  /** For local jobs and for guest jobs. */
   readonly coreSeconds: Record<'own' | 'other', number>
-  /** Bids for calls of other sites that were decided. */
+  /** Decided bids on calls from other sites. */
   readonly bids: Record<'won' | 'lost', number>
-  /** Tasks that ended: of own users anywhere, of others here, and with a host that went silent. */
+  /**
+   * Finished tasks of local users at any site, finished guest tasks, and tasks lost with an
+   * unresponsive host.
+   */
   readonly tasks: Record<'own' | 'others' | 'lost', number>
-  /** Microcredits that others have accepted, and that this site has accepted. */
+  /** Microcredits accepted by other sites, and by this site. */
   readonly credits: Record<'earned' | 'spent', bigint>
 }
 
@@ -43,25 +47,25 @@ export function openTally(tables: Tables, own: string): Tally {
     tasks: { own: 0, others: 0, lost: 0 },
     credits: { earned: 0n, spent: 0n },
   }
-  /** Jobs whose first start was counted; they are forgotten with the job. */
-  const begun = new Set<string>()
+  /** Jobs whose first start has been counted. An entry is removed with its job. */
+  const started = new Set<string>()
   for (const task of (tables.get('homeTasks') ?? new Map()).values()) {
-    if (hasBegun(task as HomeTask)) begun.add((task as HomeTask).job)
+    if (hasStarted(task as HomeTask)) started.add((task as HomeTask).job)
   }
 
   const readers: Readonly<Record<string, (write: Write, all: readonly Write[]) => void>> = {
     jobs({ key, value }) {
       const job = value as Job | undefined
-      if (!job) begun.delete(key)
+      if (!job) started.delete(key)
       else if (job.state.kind === 'ended' && get(tables, 'jobs', key)?.state.kind !== 'ended') {
         tally.ended[job.state.how]++
       }
     },
     homeTasks({ key, value }, all) {
       const task = value as HomeTask | undefined
-      if (task && isOver(task) && !isOver(get(tables, 'homeTasks', key))) tally.tasks.own++
-      if (!task || begun.has(task.job) || !hasBegun(task)) return
-      begun.add(task.job)
+      if (task && isFinished(task) && !isFinished(get(tables, 'homeTasks', key))) tally.tasks.own++
+      if (!task || started.has(task.job) || !hasStarted(task)) return
+      started.add(task.job)
       const job = newest<Job>(all, 'jobs', task.job) ?? get(tables, 'jobs', task.job)
       const startedMs = task.runsSinceEpochMs ?? task.report?.started_ms ?? 0
       if (job) tally.startWait.add(Math.max(0, startedMs - job.submittedEpochMs) / 1000)
@@ -108,15 +112,15 @@ export function openTally(tables: Tables, own: string): Tally {
   return tally
 }
 
-function isOver(task: HomeTask | undefined): boolean {
+function isFinished(task: HomeTask | undefined): boolean {
   return task?.state === 'done' || task?.state === 'failed'
 }
 
-function hasBegun({ runsSinceEpochMs, report }: HomeTask): boolean {
+function hasStarted({ runsSinceEpochMs, report }: HomeTask): boolean {
   return runsSinceEpochMs !== undefined || (report?.started_ms ?? 0) > 0
 }
 
-/** The newest value of a record in this step. */
+/** Returns the value written to a record in this step. */
 function newest<T>(all: readonly Write[], table: string, key: string): T | undefined {
   return all.find((write) => write.table === table && write.key === key)?.value as T | undefined
 }

@@ -1,5 +1,5 @@
-// How the site is now and what there was today, for its administrator; and what its history keeps
-// of that.
+// Summarizes the site's current status and today's activity for the administrator, and samples the
+// same values for the history.
 
 import type { Tables } from '../../protocol/base/tables.ts'
 import type { TodayResponse } from '../http/api/console.ts'
@@ -14,7 +14,7 @@ import type { Tally } from './tally.ts'
 const dayMs = 86_400_000
 const hoursShownMs = dayMs / 2
 
-/** Each call gives what was counted since the one before. */
+/** Returns a sampler. Each call yields the counts since the previous call. */
 export function ownSamples(
   tables: Tables,
   { bids, tasks }: Pick<Tally, 'bids' | 'tasks'>,
