@@ -1,5 +1,4 @@
-// What somebody does for the whole site, in the words of the command line: each is written down
-// with its time and who did it.
+// The admin log: records each site-wide admin action as a command line, with its time and user.
 
 import { clip } from '../../protocol/base/clip.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
@@ -29,30 +28,30 @@ export function actNoter({
   readonly loop: Loop
   readonly tables: Loop['tables']
   readonly store: Store
-}): (who: string, words: readonly unknown[], answer: unknown) => void {
-  return (who, words, answer) => {
-    const { sid, sids = [] } = { ...(answer as object) } as {
+}): (who: string, args: readonly unknown[], response: unknown) => void {
+  return (who, args, response) => {
+    const { sid, sids = [] } = { ...(response as object) } as {
       sid?: string
       sids?: readonly string[]
     }
-    const said = sid ?? sids.at(-1)
-    if (said === undefined) return noteAct(loop, who, words)
+    const issuedSid = sid ?? sids.at(-1)
+    if (issuedSid === undefined) return noteAct(loop, who, args)
     void searchEntries(log, { limit: entriesSearched })
       .then(
-        ({ rows }) => rows.find((row) => row.sid === said)?.index,
+        ({ rows }) => rows.find((row) => row.sid === issuedSid)?.index,
         () => undefined,
       )
-      .then((entry) => noteAct(loop, who, words, entry))
+      .then((entry) => noteAct(loop, who, args, entry))
   }
 }
 
 export function noteAct(
   loop: Pick<Loop, 'push'>,
   who: string,
-  words: readonly unknown[],
+  args: readonly unknown[],
   entry?: number,
 ): void {
-  const what = words.map((word) => quoted(String(word))).join(' ')
+  const what = args.map((word) => quoted(String(word))).join(' ')
   loop.push({
     kind: 'acted',
     who,
@@ -65,10 +64,13 @@ function quoted(word: string): string {
   return /^[\p{L}\p{N}_./:@%+=,-]+$/u.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`
 }
 
-/** What acts are sorted by; with `-` before it the other way round. */
+/** Sort keys of the admin log. A leading `-` reverses the order. */
 export const actSorts = ['when', '-when', 'who', '-who', 'what', '-what'] as const
 
-/** The newest first, also among those that are equal in what they are sorted by. */
+/**
+ * Returns a page of the admin log. Entries are newest first by default, and also among equal sort
+ * keys.
+ */
 export function actsPage(
   tables: Loop['tables'],
   {

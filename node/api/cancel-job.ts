@@ -1,4 +1,4 @@
-// Cancels a job of this site for its owner, who signs a request of its own kind.
+// Cancels a job of this site on a cancel request signed by its owner.
 
 import { fromHex } from '../../protocol/base/crypto.ts'
 import { parseSealed, verifySealed } from '../../protocol/base/envelope.ts'
@@ -24,34 +24,34 @@ const requestShape = record({
 const requestAgeMsMax = 10 * 60_000
 
 export async function cancelJob(node: Services, job: Job, note: string): Reply<JobDetail> {
-  const refusal = ownerAsked(node, job, note)
+  const refusal = verifyOwnerRequest(node, job, note)
   if (refusal) return refusal
-  const answer = await node.watchers.ask((request) =>
+  const response = await node.watchers.ask((request) =>
     node.loop.push({ kind: 'cancelRequested', request, job: job.id }),
   )
-  if (answer.kind !== 'done') return refusalOf(answer)
+  if (response.kind !== 'done') return refusalOf(response)
   return ok(jobDetail(node.tables, get(node.tables, 'jobs', job.id) ?? job))
 }
 
-/** Undefined when the job's owner signed this request just now. */
-function ownerAsked(node: Services, job: Job, note: string): ApiRefused | undefined {
+/** Verifies that the job's owner signed the request recently. Returns the refusal, if any. */
+function verifyOwnerRequest(node: Services, job: Job, note: string): ApiRefused | undefined {
   const sealed = parseSealed(note, { bytesMax: limits.statementBytes })
   if (!sealed.ok) return refused('malformed', `not a signed request: ${sealed.refusal.detail}`)
-  const asked = shaped(requestShape, sealed.value.body)
-  if (!asked.ok || sealed.value.kind !== 'request') {
-    return refused('malformed', asked.ok ? 'not a request' : asked.refusal.detail)
+  const request = shaped(requestShape, sealed.value.body)
+  if (!request.ok || sealed.value.kind !== 'request') {
+    return refused('malformed', request.ok ? 'not a request' : request.refusal.detail)
   }
   const { document } = get(node.tables, 'jobNotes', job.id)!
   const verifier = { name: userSignerName(document.user), publicKey: fromHex(document.key)! }
   if (
-    asked.value.job === job.id &&
+    request.value.job === job.id &&
     sealed.value.signerName !== verifier.name &&
     verifySealed(sealed.value, { ...verifier, name: sealed.value.signerName })
   ) {
-    const how = `repeat the command with GRIDNODE_USER=${document.user}`
-    return refused('not_owner', `job ${job.id} was submitted as ${document.user}; ${how}`)
+    const hint = `repeat the command with GRIDNODE_USER=${document.user}`
+    return refused('not_owner', `job ${job.id} was submitted as ${document.user}; ${hint}`)
   }
-  // [NAME-4] All good keys of the person who owns it.
+  // [NAME-4] Any valid key of the job's owner is accepted.
   const view = viewOf(node.tables)
   const user = view.get('keys', document.key)?.user ?? document.user
   const isOwners = [document.key, ...keysOf(view, user).map(([key]) => key)].some(
@@ -60,9 +60,12 @@ function ownerAsked(node: Services, job: Job, note: string): ApiRefused | undefi
       fromHex(key)?.length === 32 &&
       verifySealed(sealed.value, { ...verifier, publicKey: fromHex(key)! }),
   )
-  if (asked.value.job !== job.id || !isOwners) {
-    return refused('not_owner', `job ${job.id} belongs to ${document.user}, who has another key`)
+  if (request.value.job !== job.id || !isOwners) {
+    return refused(
+      'not_owner',
+      `job ${job.id} belongs to ${document.user}, whose key did not sign this request`,
+    )
   }
-  const isOld = Math.abs(clock.now() - asked.value.at) > requestAgeMsMax
-  return isOld ? refused('conflict', 'the request is too old; ask again') : undefined
+  const isOld = Math.abs(clock.now() - request.value.at) > requestAgeMsMax
+  return isOld ? refused('conflict', 'the request has expired; try again') : undefined
 }

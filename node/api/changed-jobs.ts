@@ -1,5 +1,5 @@
-// Which jobs have changed since an open page of the console last asked. A page then asks again only
-// for what it shows of them.
+// Long polling for the console: reports which jobs have changed since a page's last request, so
+// that the page reloads only those.
 
 import type { ChangedJobs, ChangesResponse } from '../http/api/console.ts'
 import type { Viewer } from '../http/caller.ts'
@@ -9,19 +9,28 @@ import type { Services } from './services.ts'
 
 type Parts = Pick<Services, 'tables' | 'watchers' | 'info'>
 
-const lookMs = 1_000
-/** Jobs of others are told of after so many looks, so that open pages cost a busy site little. */
-const othersLooks = 5
-/** Pages hear of changes one after the other, so that many cost a busy site no more than a few. */
+const pollMs = 1_000
+/**
+ * Number of polls by which changes to other users' jobs are delayed, to limit the load that open
+ * pages put on a busy site.
+ */
+const othersDelayPolls = 5
+/**
+ * Interval between notifications. Pages are notified in turn, so the load does not grow with their
+ * number.
+ */
 const turnMs = 400
 const turnsMax = 25
 
-/** When the next page may be told. Owners of what has changed wait for no other page. */
+/**
+ * Earliest time of the next notification. Owners of changed jobs have a separate queue, so they do
+ * not wait for other pages.
+ */
 const nextTurns = new WeakMap<Parts['watchers'], { own: number; others: number }>()
 
 type Clock = Pick<typeof systemClock, 'deadline' | 'sleep' | 'monotonicMs'>
 
-/** Waits until jobs change that the viewer sees, but answers a first question at once. */
+/** Waits until a job visible to the viewer changes. A first request returns immediately. */
 export async function nextChanges(
   parts: Parts,
   {
@@ -41,8 +50,8 @@ export async function nextChanges(
   if (waitSeconds > 0 && since === placeNow(parts)) await parts.watchers.nextChange(soon)
   const mayWait = (): boolean => waitSeconds > 0 && !soon.aborted
   const isConcerned = (): boolean => changedJobs(parts, since, viewer)?.own.length !== 0
-  for (let look = 0; look < othersLooks && mayWait() && !isConcerned(); look++) {
-    await clock.sleep(lookMs)
+  for (let poll = 0; poll < othersDelayPolls && mayWait() && !isConcerned(); poll++) {
+    await clock.sleep(pollMs)
   }
   const now = clock.monotonicMs()
   const turn = !mayWait()
@@ -53,20 +62,23 @@ export async function nextChanges(
   return { at: placeNow(parts), ...(jobs && { jobs }) }
 }
 
-/** Gives when it is. */
-function takeTurn({ watchers }: Parts, line: 'own' | 'others', now: number): number {
+/** Reserves the next notification slot in a queue and returns its time. */
+function takeTurn({ watchers }: Parts, queue: 'own' | 'others', now: number): number {
   const next = nextTurns.get(watchers) ?? { own: now, others: now }
-  const turn = Math.min(now + turnsMax * turnMs, Math.max(now, next[line]))
-  nextTurns.set(watchers, { ...next, [line]: turn + turnMs })
+  const turn = Math.min(now + turnsMax * turnMs, Math.max(now, next[queue]))
+  nextTurns.set(watchers, { ...next, [queue]: turn + turnMs })
   return turn
 }
 
-/** The place of now among all changes. It is another one when the node has started again. */
+/** Returns the current position in the change stream. A restart of the daemon changes it. */
 export function placeNow({ watchers, info }: Parts): string {
   return `${info().startedEpochMs}.${watchers.changes()}`
 }
 
-/** Undefined when they cannot be named. Auditors see no jobs, but books, which follow them. */
+/**
+ * Returns the jobs changed after `since`, or undefined if they cannot be listed. Auditors always
+ * get undefined: they see no jobs, but the accounting changes with them.
+ */
 function changedJobs(
   { tables, watchers, info }: Parts,
   since: string | undefined,

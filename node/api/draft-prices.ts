@@ -1,5 +1,5 @@
-// What a job that is being written would cost, by the offers that this site knows. No site is
-// asked, so it may be asked for at each pause in typing.
+// Estimates the cost of a draft job from the offers known to this site. No other site is queried,
+// so the console can call it at every pause in typing.
 
 import { shaped } from '../../protocol/base/shape.ts'
 import { constraintsShape } from '../../protocol/rules/jobs/constraints.ts'
@@ -7,7 +7,7 @@ import { jobDocumentShape } from '../../protocol/rules/jobs/job.ts'
 import type { DraftJob, DraftPrices } from '../http/api/drafts.ts'
 import type { Services } from './services.ts'
 
-/** Undefined for a job that would be refused. */
+/** Returns undefined if the job would be rejected. */
 export async function draftPrices(
   { loop, watchers }: Pick<Services, 'loop' | 'watchers'>,
   draft: DraftJob,
@@ -16,15 +16,15 @@ export async function draftPrices(
   const { notify: _, notify_to: __, ...rest } = draft.wishes
   const constraints = shaped(constraintsShape, rest)
   if (!document.ok || !constraints.ok) return undefined
-  const answer = await watchers.ask((request) =>
+  const response = await watchers.ask((request) =>
     loop.push({
       kind: 'estimateRequested',
       request,
       document: { ...document.value, ...constraints.value },
     }),
   )
-  if (answer.kind !== 'estimated') return undefined
-  const { tasks, budget, sites, more, highest, unfit, moreUnfit } = answer
+  if (response.kind !== 'estimated') return undefined
+  const { tasks, budget, sites, more, highest, unfit, moreUnfit } = response
   return {
     tasks,
     more,

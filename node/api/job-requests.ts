@@ -1,9 +1,9 @@
-// Carries out requests about jobs, of their owners or of operators: at this site, or at the job's
-// home over the members' connections. The home checks the owner's signature itself, and takes the
-// request only from the site that it names [ASK-1].
+// Handles signed job requests from owners and operators, either locally or by forwarding them to
+// the job's home. The home verifies the owner's signature itself, and accepts a request only from
+// the site named in it [ASK-1].
 //
-// Invariants: a user who may not ask gets the same answer as if the job did not exist [ASK-3].
-// Size, rate and time of questions and answers are bounded.
+// Invariants: an unauthorized user gets the same response as if the job did not exist [ASK-3]. The
+// size, rate and duration of requests and responses are bounded.
 
 import { toBase64 } from '../../protocol/base/crypto.ts'
 import { decode, encode } from '../../protocol/base/encoding.ts'
@@ -60,34 +60,34 @@ export interface RequestParts {
   readonly serving: Pick<Serving, 'request'>
   readonly watchers: Watchers
   readonly people: Pick<Users, 'answer' | 'nearlySpentFor' | 'whyNotInProject'>
-  /** Names by public keys in hexadecimal: theirs is every job of this site. */
+  /** Returns operator names by hexadecimal public key. Operators may control every job. */
   operators(): ReadonlyMap<string, string>
 }
 
-type Asked = Reply<AskResponse>
+type RequestResult = Reply<AskResponse>
 
 export interface JobRequests {
-  /** From the local API. `isAdmin`: the user may open the administrator's socket. */
-  ask(body: AskBody, isAdmin: boolean): Asked
-  /** From another site; a text each way. */
-  answer(from: SiteName, question: string): Promise<string>
+  /** Handles a request from the local API. `isAdmin` is true on the admin socket. */
+  ask(body: AskBody, isAdmin: boolean): RequestResult
+  /** Handles a request from another site. Request and response are strings. */
+  answer(from: SiteName, incoming: string): Promise<string>
   /** Whether the config names this user key under `[operators]`. */
   isOperator(key: string): boolean
 }
 
 const bytesMax = 256 * 1024
 const scriptCharactersMax = 64 * 1024
-const askTimeoutMs = 30_000
+const requestTimeoutMs = 30_000
 const peekTimeoutMs = 10_000
 const locateTimeoutMs = 5_000
-const locateAtOnce = 8
+const locateConcurrency = 8
 const locateMax = 256
-/** Fewer, because each of them needs a new connection. */
+/** Lower than `locateMax`, because each of these sites needs a new connection. */
 const locateFarMax = 32
-const asksPerMinute = 1_200
-const questionBytesMax = 2 * requestBytesMax
+const requestsPerMinute = 1_200
+const messageBytesMax = 2 * requestBytesMax
 
-/** Where the output of tasks is read: here, or at their host. */
+/** Returns the sources of task output: the local store and the task's host. */
 export function logPartsOf({
   self,
   loop,
@@ -107,89 +107,92 @@ export function logPartsOf({
 
 export function jobRequests(parts: RequestParts): JobRequests {
   const { self } = parts
-  const rate = openRate(asksPerMinute, limits.sitesMax)
+  const rate = openRate(requestsPerMinute, limits.sitesMax)
   return {
     isOperator: (key) => parts.operators().has(key),
 
     async ask({ site, note, args }, isAdmin) {
-      if (site === self.site) return answerHere(parts, { note, args, from: self.site, isAdmin })
+      if (site === self.site) return handleLocally(parts, { note, args, from: self.site, isAdmin })
       if (site === '') return locate(parts, note)
       const to = parseSiteName(site)
       if (!to || !get(parts.loop.tables, 'members', to)) {
         return refused('not_found', noMemberText(viewOf(parts.loop.tables), site))
       }
-      if (!isThereNow(parts, to)) {
-        return refused('peer_down', `${to} is not connected now; try again later`)
+      if (!isReachable(parts, to)) {
+        return refused('peer_down', `${to} is not connected; try again later`)
       }
-      const answer = await passOn(parts, to, { note, args }, askTimeoutMs)
+      const response = await forward(parts, to, { note, args }, requestTimeoutMs)
       // `unproven` would make the command prove its login here, which the other site ignores.
-      return answer.ok || answer.refusal.reason !== 'unproven'
-        ? answer
+      return response.ok || response.refusal.reason !== 'unproven'
+        ? response
         : refused(
             'no_proof',
-            `${to} does not know your key; an SSH key that it knows can vouch ` +
-              `for it: gridnode account claim @${to} --ssh FILE`,
+            `${to} does not know your key; prove it with an SSH key registered there: gridnode ` +
+              `account claim @${to} --ssh FILE`,
           )
     },
 
-    async answer(from, question) {
-      if (!rate.allow(from)) return JSON.stringify(refused('busy', 'too many requests; slow down'))
-      const answered = await answerHere(parts, { ...readQuestion(question), from })
-      return JSON.stringify(answered)
+    async answer(from, incoming) {
+      if (!rate.allow(from))
+        return JSON.stringify(refused('busy', 'too many requests; try again later'))
+      const result = await handleLocally(parts, { ...parseIncoming(incoming), from })
+      return JSON.stringify(result)
     },
   }
 }
 
-function readQuestion(question: string): { note: string; args: AskArgs } {
+function parseIncoming(incoming: string): { note: string; args: AskArgs } {
   const shape = record({ note: text({ bytesMax: requestBytesMax }), args: argsShape })
   try {
-    if (question.length > questionBytesMax) return { note: '', args: {} }
-    const read = shaped(shape, JSON.parse(question.slice(askMark.length)))
+    if (incoming.length > messageBytesMax) return { note: '', args: {} }
+    const read = shaped(shape, JSON.parse(incoming.slice(askMark.length)))
     return read.ok ? read.value : { note: '', args: {} }
   } catch {
     return { note: '', args: {} }
   }
 }
 
-async function passOn(
+async function forward(
   parts: RequestParts,
   to: SiteName,
-  question: { note: string; args: AskArgs },
+  incoming: { note: string; args: AskArgs },
   timeoutMs: number,
-): Asked {
+): RequestResult {
   try {
-    const text = askMark + JSON.stringify(question)
-    const answer: unknown = JSON.parse(await parts.network.request(to, text, { timeoutMs }))
-    return readAnswer(to, answer)
+    const text = askMark + JSON.stringify(incoming)
+    const response: unknown = JSON.parse(await parts.network.request(to, text, { timeoutMs }))
+    return parseResponse(to, response)
   } catch (error) {
-    return refused('peer_down', `${to} did not answer: ${messageOf(error)}`)
+    return refused('peer_down', `${to} did not respond: ${messageOf(error)}`)
   }
 }
 
-/** Checks the answer of another site like any input. */
-function readAnswer(from: SiteName, answer: unknown): Outcome<AskResponse, ApiRefusal> {
-  const said = (answer ?? {}) as {
+/** Validates the response of another site, which is untrusted input. */
+function parseResponse(from: SiteName, response: unknown): Outcome<AskResponse, ApiRefusal> {
+  const result = (response ?? {}) as {
     ok?: unknown
     value?: AskResponse
     refusal?: { reason?: unknown; detail?: unknown }
   }
-  if (said.ok === true && said.value?.kind === 'value') return ok(said.value)
-  if (said.ok === true && said.value?.kind === 'bytes') return ok(said.value)
-  const { reason, detail } = said.refusal ?? {}
+  if (result.ok === true && result.value?.kind === 'value') return ok(result.value)
+  if (result.ok === true && result.value?.kind === 'bytes') return ok(result.value)
+  const { reason, detail } = result.refusal ?? {}
   const isKnown = typeof reason === 'string' && Object.hasOwn(apiStatus, reason)
-  if (!isKnown || typeof detail !== 'string') return refused('peer_down', `${from} gave no answer`)
+  if (!isKnown || typeof detail !== 'string')
+    return refused('peer_down', `invalid response from ${from}`)
   return refused(reason as ApiReason, detail.slice(0, 1_000))
 }
 
-function isThereNow({ self, loop }: RequestParts, site: SiteName): boolean {
+function isReachable({ self, loop }: RequestParts, site: SiteName): boolean {
   return isThere({ view: viewOf(loop.tables), self, now: clock.now() }, site)
 }
 
 /**
- * Asks members, a few at a time, linked ones first. Only the home says yes, and only to the owner.
+ * Finds a job's home by querying members a few at a time, connected ones first. Only the home
+ * confirms the job, and only to its owner.
  */
-async function locate(parts: RequestParts, note: string): Asked {
-  const here = await answerHere(parts, { note, args: {}, from: parts.self.site })
+async function locate(parts: RequestParts, note: string): RequestResult {
+  const here = await handleLocally(parts, { note, args: {}, from: parts.self.site })
   if (here.ok || here.refusal.reason !== 'not_found') return here
   const members = [...(parts.loop.tables.get('members')?.keys() ?? [])] as SiteName[]
   const others = members.filter((site) => site !== parts.self.site)
@@ -197,53 +200,54 @@ async function locate(parts: RequestParts, note: string): Asked {
   const far: SiteName[] = []
   for (const site of others) {
     if (far.length === locateFarMax) break
-    if (!up.includes(site) && isThereNow(parts, site)) far.push(site)
+    if (!up.includes(site) && isReachable(parts, site)) far.push(site)
   }
   const sites = [...up.slice(0, locateMax), ...far]
   let found: AskResponse | undefined
   const next = async (): Promise<void> => {
     for (let site = sites.shift(); site && !found; site = sites.shift()) {
-      const answer = await passOn(parts, site, { note, args: {} }, locateTimeoutMs)
-      if (answer.ok) found = answer.value
+      const response = await forward(parts, site, { note, args: {} }, locateTimeoutMs)
+      if (response.ok) found = response.value
     }
   }
-  const asked = sites.length
-  await Promise.all(Array.from({ length: locateAtOnce }, next))
+  const queried = sites.length
+  await Promise.all(Array.from({ length: locateConcurrency }, next))
   if (found) return ok(found)
-  const away = asked < others.length ? `; ${others.length - asked} others were not asked` : ''
+  const skipped =
+    queried < others.length ? `; ${others.length - queried} other sites were not queried` : ''
   return refused(
     'not_found',
-    `no job of yours by that id is here or at the ${asked} sites that ` +
-      `were asked${away}. With JOB@SITE its home is asked directly`,
+    `no job of yours with that id was found here or at the ${queried} sites queried${skipped}; use ` +
+      'JOB@SITE to query its home directly',
   )
 }
 
-interface Question {
+interface IncomingRequest {
   readonly note: string
   readonly args: AskArgs
   readonly from: SiteName
   readonly isAdmin?: boolean
 }
 
-async function answerHere(parts: RequestParts, question: Question): Asked {
+async function handleLocally(parts: RequestParts, incoming: IncomingRequest): RequestResult {
   const { tables } = parts.loop
   const { site } = parts.self
-  const read = readRequest(question.note, { site, from: question.from, nowMs: clock.now() })
+  const read = readRequest(incoming.note, { site, from: incoming.from, nowMs: clock.now() })
   if (!read.ok) return refused(requestReasons[read.refusal.reason], read.refusal.detail)
   const request = read.value
-  const operator = operatorOf(parts, request, question.isAdmin === true)
+  const operator = operatorOf(parts, request, incoming.isAdmin === true)
   if (!operator.ok) return operator
   if (request.verb === 'account' || request.verb === 'claim') {
-    const said = await parts.people.answer(request, question.isAdmin === true)
-    return said.ok ? ok(value(said.value)) : said
+    const result = await parts.people.answer(request, incoming.isAdmin === true)
+    return result.ok ? ok(value(result.value)) : result
   }
-  if (request.verb === 'list') return ok(value(listOf(parts, request, question.args)))
+  if (request.verb === 'list') return ok(value(listOf(parts, request, incoming.args)))
   const job = jobFor(parts, request, operator.value !== undefined)
   if (!job.ok) {
     const isSilent = operator.value === undefined && parts.operators().has(request.key)
-    return isSilent ? refused('not_found', `${job.refusal.detail}; is --operator meant?`) : job
+    return isSilent ? refused('not_found', `${job.refusal.detail}; did you mean --operator?`) : job
   }
-  if (isVerb(request.verb)) return act(parts, job.value, request, operator.value)
+  if (isVerb(request.verb)) return applyCommand(parts, job.value, request, operator.value)
   switch (request.verb) {
     case 'locate':
       return ok(value({ site, job: job.value.id }))
@@ -260,17 +264,18 @@ async function answerHere(parts: RequestParts, question: Question): Asked {
       return ok(value(whyAnswer(tables, job.value)))
     case 'peek':
     case 'exec':
-      return taskPiece(parts, job.value, request, question)
+      return taskPiece(parts, job.value, request, incoming)
     case 'logs':
-      return logPiece(parts, job.value, question.args)
+      return logPiece(parts, job.value, incoming.args)
     default:
-      return resultPiece(parts, job.value, question.args)
+      return resultPiece(parts, job.value, incoming.args)
   }
 }
 
 /**
- * The name of the operator who asks; undefined for an owner. To change anything an operator has to
- * say so. A user who is no operator is told that, whatever jobs there are.
+ * Returns the name of the requesting operator, or undefined for an owner. To modify a job, an
+ * operator must set the operator flag. A non-operator who sets it is rejected, whether or not the
+ * job exists.
  */
 function operatorOf(
   { self, operators }: RequestParts,
@@ -282,8 +287,8 @@ function operatorOf(
   if (name !== undefined) return ok(name)
   return refused(
     'not_admin',
-    `${user} is no operator of ${self.site}; its administrator can ` +
-      `name the user key there, under [operators] of the config: ${user} = "${key}"`,
+    `${user} is not an operator of ${self.site}; its administrator can add the user key under ` +
+      `[operators] in the config: ${user} = "${key}"`,
   )
 }
 
@@ -291,7 +296,7 @@ function value(of: unknown): AskResponse {
   return { kind: 'value', value: of }
 }
 
-/** Shortens a long script, because the answer has a bounded size. */
+/** Returns a job's details with the script truncated, because the response size is limited. */
 function shortDetail({ loop: { tables }, people }: RequestParts, job: Job, tasks?: string) {
   const only = tasks === undefined ? undefined : parseRanges(tasks, { last: limits.taskNumberMax })
   const detail = jobDetail(tables, job, only)
@@ -302,24 +307,27 @@ function shortDetail({ loop: { tables }, people }: RequestParts, job: Job, tasks
   }
 }
 
-/** [ASK-3] Looks among the user's own jobs only. */
+/** [ASK-3] Resolves a job id prefix among the jobs that the requester may access. */
 function jobFor(
   { loop: { tables } }: RequestParts,
-  { job: word, key }: JobRequest,
+  { job: prefix, key }: JobRequest,
   isOperator: boolean,
 ): Outcome<Job, ApiRefusal> {
-  // Any member may ask with any key, so the jobs are searched without sorting them.
+  // Any member can send this request with any key, so the search avoids the cost of sorting.
   const mine: Job[] = []
   for (const id of tables.get('jobs')?.keys() ?? []) {
-    if (word === '' || !id.startsWith(word)) continue
+    if (prefix === '' || !id.startsWith(prefix)) continue
     if (!isOperator && !isOwn(tables, id, key)) continue
     mine.push(get(tables, 'jobs', id)!)
   }
   const [only] = mine
   if (mine.length > 1) {
-    return refused('ambiguous', `${mine.length} jobs begin with ${word}; add digits`)
+    return refused(
+      'ambiguous',
+      `job id ${prefix} is ambiguous (${mine.length} matches); add more digits`,
+    )
   }
-  return only ? ok(only) : refused('not_found', `no job ${word} that you may ask for is known here`)
+  return only ? ok(only) : refused('not_found', `job ${prefix} not found, or not accessible to you`)
 }
 
 function listOf(
@@ -342,110 +350,112 @@ const verbReasons: Readonly<Record<string, ApiReason>> = {
   malformed: 'malformed',
 }
 
-async function act(
+async function applyCommand(
   parts: RequestParts,
   job: Job,
-  asked: JobRequest,
+  command: JobRequest,
   operator: string | undefined,
-): Asked {
+): RequestResult {
   const { loop, watchers, chunks } = parts
   // [NAME-8]
-  const document = asked.verb === 'release' && get(loop.tables, 'jobNotes', job.id)?.document
+  const document = command.verb === 'release' && get(loop.tables, 'jobNotes', job.id)?.document
   const notMember = document && (await parts.people.whyNotInProject(document))
   if (notMember) return notMember
-  const inputs = parseHash(asked.change?.inputs ?? '')
+  const inputs = parseHash(command.change?.inputs ?? '')
   if (inputs && (await keepInputs(chunks, job.id, inputs)) > 0) {
-    return refused('conflict', 'some of the inputs are not here; send them first')
+    return refused('conflict', 'some inputs are missing; upload them first')
   }
-  const answer = await watchers.ask((request) =>
+  const response = await watchers.ask((request) =>
     loop.push({
       kind: 'verbRequested',
       request,
       job: job.id,
-      asked,
+      asked: command,
       ...(operator !== undefined && { operator }),
     }),
   )
-  if (answer.kind === 'refused') {
-    return refused(verbReasons[answer.code] ?? 'conflict', answer.detail)
+  if (response.kind === 'refused') {
+    return refused(verbReasons[response.code] ?? 'conflict', response.detail)
   }
-  if (answer.kind !== 'done') {
-    return refused('internal', 'the node gave an answer that does not fit')
+  if (response.kind !== 'done') {
+    return refused('internal', 'unexpected response from the daemon')
   }
-  if (operator !== undefined) noteAct(loop, operator, [asked.verb, job.id, '--operator'])
+  if (operator !== undefined) noteAct(loop, operator, [command.verb, job.id, '--operator'])
   const now = get(loop.tables, 'jobs', job.id) ?? job
-  return ok(value({ detail: answer.detail, job: shortDetail(parts, now) }))
+  return ok(value({ detail: response.detail, job: shortDetail(parts, now) }))
 }
 
-/** Passes a question about a running task to its host. */
+/** Forwards a request about a running task to its host. */
 async function taskPiece(
   parts: RequestParts,
   job: Job,
   request: JobRequest,
-  { note, args }: Question,
-): Asked {
+  { note, args }: IncomingRequest,
+): RequestResult {
   const { self, loop, network, serving } = parts
   const { exec } = request
-  const meant = taskMeant(loop.tables, job, exec?.task ?? args.task)
-  if (!meant.ok) return meant
-  const number = meant.value
+  const selected = taskMeant(loop.tables, job, exec?.task ?? args.task)
+  if (!selected.ok) return selected
+  const number = selected.value
   const task = get(loop.tables, 'homeTasks', taskKey(job.id, number))
   if (!task || task.state !== 'running') {
     const state = task?.state ?? 'waiting'
-    return refused('conflict', `task ${number} of job ${job.id} does not run now: it is ${state}`)
+    return refused('conflict', `task ${number} of job ${job.id} is not running (state: ${state})`)
   }
   const offset = args.offset ?? 0
-  const asked =
+  const query =
     request.verb === 'exec'
       ? { kind: 'exec', tranche: task.tranche, task: number, note, offset }
       : { kind: 'look', tranche: task.tranche, task: number, path: args.path ?? '', offset }
-  const text = taskMark + encode(asked)
+  const text = taskMark + encode(query)
   try {
-    const answer =
+    const response =
       task.host === self.site
         ? await serving.request(self.site, text)
-        : await network.request(task.host, text, { timeoutMs: askTimeoutMs })
-    return readTaskAnswer(answer)
+        : await network.request(task.host, text, { timeoutMs: requestTimeoutMs })
+    return parseTaskResponse(response)
   } catch (error) {
-    return refused('peer_down', `${task.host} did not answer: ${messageOf(error)}`)
+    return refused('peer_down', `${task.host} did not respond: ${messageOf(error)}`)
   }
 }
 
-function readTaskAnswer(answer: string): Outcome<AskResponse, ApiRefusal> {
-  const read = decode(answer, { bytesMax: 1024 * 1024 })
-  const said = (read.ok ? read.value : {}) as Readonly<Record<string, unknown>>
-  if (said['kind'] === 'refused') return refused('conflict', String(said['detail']).slice(0, 500))
-  if (said['kind'] === 'over') return refused('conflict', 'the task has ended at its host')
-  return ok(value(said))
+function parseTaskResponse(response: string): Outcome<AskResponse, ApiRefusal> {
+  const read = decode(response, { bytesMax: 1024 * 1024 })
+  const result = (read.ok ? read.value : {}) as Readonly<Record<string, unknown>>
+  if (result['kind'] === 'refused')
+    return refused('conflict', String(result['detail']).slice(0, 500))
+  if (result['kind'] === 'over')
+    return refused('conflict', 'the task has already finished at its host')
+  return ok(value(result))
 }
 
-async function logPiece(parts: RequestParts, job: Job, args: AskArgs): Asked {
+async function logPiece(parts: RequestParts, job: Job, args: AskArgs): RequestResult {
   const { task, stream = 'stdout', offset = 0 } = args
-  const meant = taskMeant(parts.loop.tables, job, task)
-  if (!meant.ok) return meant
-  const asked = { job: job.id, task: meant.value, stream, follow: false, offset }
-  const over = isTaskOver(parts, job.id, meant.value)
-  const pieces = taskLog(logPartsOf(parts), asked, clock.deadline(askTimeoutMs))
+  const selected = taskMeant(parts.loop.tables, job, task)
+  if (!selected.ok) return selected
+  const query = { job: job.id, task: selected.value, stream, follow: false, offset }
+  const over = isTaskOver(parts, job.id, selected.value)
+  const pieces = taskLog(logPartsOf(parts), query, clock.deadline(requestTimeoutMs))
   const { bytes, end } = await firstBytes(pieces)
   return ok({ kind: 'bytes', bytes: toBase64(bytes), end: end && over })
 }
 
-/** The task of this number, or the only one. */
+/** Validates a task number. Without one, returns the job's only task. */
 export function taskMeant(
   tables: Tables,
   { id, total }: Job,
   task: number | undefined,
 ): Outcome<number, ApiRefusal> {
-  const said = get(tables, 'jobNotes', id)?.document.tasks ?? ''
-  const tasks = parseRanges(said, { last: limits.taskNumberMax }) ?? []
+  const ranges = get(tables, 'jobNotes', id)?.document.tasks ?? ''
+  const tasks = parseRanges(ranges, { last: limits.taskNumberMax }) ?? []
   if (task === undefined) {
     return total === 1
       ? ok(tasks[0]?.[0] ?? 0)
-      : refused('malformed', `job ${id} is an array of ${total} tasks; say which with --task N`)
+      : refused('malformed', `job ${id} is an array of ${total} tasks; select one with --task N`)
   }
   return rangesHave(tasks, task)
     ? ok(task)
-    : refused('malformed', `job ${id} has no task ${task}, only ${said.slice(0, 80)}`)
+    : refused('malformed', `job ${id} has no task ${task}; its tasks are ${ranges.slice(0, 80)}`)
 }
 
 function isTaskOver({ loop: { tables } }: RequestParts, id: JobId, task: number): boolean {
@@ -459,7 +469,7 @@ async function resultPiece(
   parts: RequestParts,
   job: Job,
   { path, offset, directories }: AskArgs,
-): Asked {
+): RequestResult {
   const {
     loop: { tables },
     chunks,
@@ -473,7 +483,7 @@ async function resultPiece(
   return ok({ kind: 'bytes', bytes: toBase64(bytes), end })
 }
 
-/** Reads as much as fits into one answer, and tells whether that was all. */
+/** Reads as much as fits in one response. `end` is true if the input was exhausted. */
 async function firstBytes(
   pieces: AsyncIterable<Uint8Array>,
 ): Promise<{ readonly bytes: Uint8Array; readonly end: boolean }> {

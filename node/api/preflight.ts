@@ -1,5 +1,6 @@
 // Checks a job against the site's config before it is signed: computes its default budget, and
-// lists what will not work as its owner may expect. Nothing is stored and no other site is asked.
+// lists settings that may not work as the owner expects. Nothing is stored and no other site is
+// queried.
 
 import { nearest } from '../../protocol/base/nearest.ts'
 import { shaped } from '../../protocol/base/shape.ts'

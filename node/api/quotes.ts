@@ -1,5 +1,5 @@
-// Asks the core what a job would cost, and remembers the answers for a while, so that a plan can be
-// taken. Nothing of it is stored.
+// Requests quotes from the state machine and caches them in memory, so that a user can select a
+// plan. Nothing is persisted.
 
 import { compareBytes, type Hash } from '../../protocol/base/ids.ts'
 import type { Quoted, QuotedPlan } from '../../protocol/machine/model/quote-records.ts'
@@ -18,16 +18,16 @@ import { whyRow } from '../views/jobs/job-view.ts'
 import { wrongDocument } from './submission.ts'
 
 export interface Quotes {
-  /** [QUOTE-4] */
+  /** Requests a new quote [QUOTE-4]. */
   ask(document: JobDocument, constraints: Constraints, times?: string): Reply<QuoteResponse>
-  /** The newest one of that name. */
+  /** Returns the newest cached quote with this key. */
   kept(key: Hash): Reply<QuoteResponse>
 }
 
 const perMinute = 60
 const usersMax = 10_000
-const keptMs = 10 * 60_000
-const keptMax = 1_000
+const cacheMs = 10 * 60_000
+const cacheSizeMax = 1_000
 
 export function openQuotes({
   self,
@@ -39,47 +39,50 @@ export function openQuotes({
   readonly watchers: Watchers
 }): Quotes {
   const rate = openRate(perMinute, usersMax)
-  const answers = new Map<Hash, QuoteResponse>()
-  const keep = (key: Hash, answer: QuoteResponse): void => {
-    answers.delete(key)
-    answers.set(key, answer)
-    for (const [old, { madeEpochMs }] of answers) {
-      const isOver = answers.size > keptMax || madeEpochMs + keptMs < clock.now()
-      if (!isOver) break
-      answers.delete(old)
+  const cache = new Map<Hash, QuoteResponse>()
+  const addToCache = (key: Hash, result: QuoteResponse): void => {
+    cache.delete(key)
+    cache.set(key, result)
+    for (const [old, { madeEpochMs }] of cache) {
+      const isExpired = cache.size > cacheSizeMax || madeEpochMs + cacheMs < clock.now()
+      if (!isExpired) break
+      cache.delete(old)
     }
   }
   return {
     async ask(document, constraints, times) {
       const tasks = tasksOf(document)
       if (!tasks.ok) return refused('malformed', `${tasks.refusal.reason}: ${tasks.refusal.detail}`)
-      const wrong = wrongDocument({ self, loop }, document)
-      if (wrong) return wrong
+      const invalid = wrongDocument({ self, loop }, document)
+      if (invalid) return invalid
       if (!rate.allow(document.key)) {
-        return refused('busy', `${perMinute} quotes a minute for one user; try again in a moment`)
+        return refused(
+          'busy',
+          `quote rate limit exceeded (${perMinute} per minute and user); try again shortly`,
+        )
       }
-      const answer = await watchers.ask((request) =>
+      const result = await watchers.ask((request) =>
         loop.push({ kind: 'quoteRequested', request, document: { ...document, ...constraints } }),
       )
-      if (answer.kind !== 'quoted') return refusalOf(answer)
+      if (result.kind !== 'quoted') return refusalOf(result)
       const key = quoteKey(document, constraints, times)
-      const told = answerOf(answer, key)
-      if (told.plans.length > 0) keep(key, told)
-      return { ok: true, value: told }
+      const response = quoteResponse(result, key)
+      if (response.plans.length > 0) addToCache(key, response)
+      return { ok: true, value: response }
     },
 
     async kept(key) {
-      const answer = answers.get(key)
-      if (answer && answer.madeEpochMs + keptMs >= clock.now()) return { ok: true, value: answer }
+      const result = cache.get(key)
+      if (result && result.madeEpochMs + cacheMs >= clock.now()) return { ok: true, value: result }
       return refused(
         'not_found',
-        'there is no quote for this script and these options from the ' + 'last 10 minutes',
+        'no quote for this script and these options in the last 10 minutes',
       )
     },
   }
 }
 
-function answerOf(quoted: Quoted, key: Hash): QuoteResponse {
+function quoteResponse(quoted: Quoted, key: Hash): QuoteResponse {
   const now = clock.now()
   const { later, beginsEpochMs } = quoted
   const sites = Object.entries(quoted.entries).map(([site, entry]) => {

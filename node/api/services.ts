@@ -1,4 +1,4 @@
-// What the endpoints of the local API work with.
+// The services available to the endpoints of the local API.
 
 import type { KeyPair } from '../../protocol/base/crypto.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
@@ -24,11 +24,11 @@ import type { JobRequests } from './job-requests.ts'
 import type { Quotes } from './quotes.ts'
 
 export interface Services {
-  /** Of the site's data. */
+  /** The site's data directory. */
   readonly directory: string
   readonly self: Self
   readonly loop: Loop
-  /** Of the loop. */
+  /** The loop's current tables. */
   readonly tables: Tables
   readonly store: Store
   readonly chunks: ChunkStore
@@ -46,13 +46,13 @@ export interface Services {
   readonly metrics: SiteMetrics
   readonly history: History
   readonly trade: Trade
-  /** How the site is, and what there was today. */
+  /** Returns the site's status and a summary of today's activity. */
   today(): Promise<TodayResponse>
   readonly snapshots: SnapshotFiles
-  /** From the config: younger entries cannot be pruned. */
+  /** Configured minimum age of ledger entries that may be pruned. */
   readonly retentionSeconds: number
   readonly reload: Reload
-  /** To which owners of jobs get mail, as the config is now. */
+  /** Returns the currently configured domains in which job owners may receive mail. */
   mailDomains(): readonly string[]
   /** Rejects with the mail program's error. */
   sendTestMail(to: string): Promise<void>

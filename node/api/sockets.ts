@@ -1,5 +1,5 @@
-// Opens the sockets of the local API: one for everybody who may use the node, and, where that is
-// more than the node's own account, one for what speaks for the whole site.
+// Opens the sockets of the local API: one for all users of the daemon and, if that socket is shared
+// with other accounts, a separate one for site administration.
 
 import { statSync } from 'node:fs'
 import { join } from 'node:path'
@@ -14,7 +14,7 @@ import { actNoter } from './admin-log.ts'
 import { endpoints } from './endpoints/table.ts'
 import type { Services } from './services.ts'
 
-/** Gives the path of the first. */
+/** Returns the path of the user socket. */
 export async function openSockets(
   {
     directory,

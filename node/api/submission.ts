@@ -1,5 +1,5 @@
-// Takes in a job that its owner has signed, perhaps with wishes: checks what the core takes for
-// checked, keeps the inputs, and asks the core.
+// Handles the submission of a signed job with optional constraints: performs the validation that
+// the state machine relies on, retains the inputs, and passes the job to the state machine.
 
 import { parseHash } from '../../protocol/base/ids.ts'
 import { ok, type Outcome } from '../../protocol/base/outcome.ts'
@@ -27,11 +27,17 @@ export interface SubmissionParts {
   readonly chunks: ChunkStore
   readonly watchers: Watchers
   readonly people: Pick<Users, 'whyTakenBack' | 'whyUnproven' | 'whyNotInProject' | 'pays'>
-  /** Others than the node's own account may have said this [NAME-1]. */
+  /**
+   * Whether the caller may be an account other than the daemon's, so that its user name must be
+   * proven [NAME-1].
+   */
   readonly mustProve: boolean
 }
 
-/** `alter`: a signed request with the owner's wishes, which count from the first round [JOB-13]. */
+/**
+ * Submits a job. `alter` is a signed request with the owner's constraints, which apply from the
+ * first round [JOB-13].
+ */
 export async function submit(
   parts: SubmissionParts,
   note: string,
@@ -41,17 +47,17 @@ export async function submit(
   const job = readJob(note)
   if (!job.ok) {
     const { reason, detail } = job.refusal
-    const word = reason === 'bad_signature' ? reason : 'malformed'
-    return refused(word, `${reason}: ${detail}`)
+    const code = reason === 'bad_signature' ? reason : 'malformed'
+    return refused(code, `${reason}: ${detail}`)
   }
   const { document, id } = job.value
   const unproven =
     parts.people.whyTakenBack(document.key) ??
     (parts.mustProve ? parts.people.whyUnproven(document.key, document.user) : undefined)
   const { user } = document
-  const wrong =
+  const refusal =
     unproven ?? (await parts.people.whyNotInProject(document)) ?? wrongDocument(parts, document)
-  if (wrong) return wrong
+  if (refusal) return refusal
   const constraints =
     alter === undefined || get(loop.tables, 'jobs', id)
       ? ok(undefined)
@@ -62,13 +68,13 @@ export async function submit(
     try {
       const missing = await keepInputs(chunks, id, inputs)
       if (missing > 0) {
-        return refused('conflict', `${missing} chunks of the inputs are not here; send them first`)
+        return refused('conflict', `${missing} input chunks are missing; upload them first`)
       }
     } catch (error) {
       return stagingRefusal(error)
     }
   }
-  const answer = await watchers.ask((request) =>
+  const response = await watchers.ask((request) =>
     loop.push({
       kind: 'jobSubmitted',
       request,
@@ -77,21 +83,24 @@ export async function submit(
       ...(parts.self.tellsOwners && { usual: usualNotices(parts.directory, user) }),
     }),
   )
-  if (answer.kind !== 'submitted') {
+  if (response.kind !== 'submitted') {
     if (!get(loop.tables, 'jobs', id)) await chunks.release(inputsOwner(id))
-    return refusalOf(answer)
+    return refusalOf(response)
   }
   const allowance = parts.people.pays(document)
-  const { already, obstacle } = answer
+  const { already, obstacle } = response
   return ok({
-    job: answer.job,
+    job: response.job,
     already,
     ...(obstacle && { obstacle }),
     ...(allowance && { allowance }),
   })
 }
 
-/** What the core takes for checked, beyond the form of a job; undefined: nothing is wrong. */
+/**
+ * Performs the checks beyond the job's schema that the state machine relies on. Returns undefined
+ * if the job is valid.
+ */
 export function wrongDocument(
   { self, loop }: Pick<SubmissionParts, 'self' | 'loop'>,
   document: JobDocument,
@@ -116,7 +125,7 @@ export function wrongDocument(
   return undefined
 }
 
-/** They are the owner's, for this job. */
+/** Parses the constraints, and verifies that the owner signed them for this job. */
 function readConstraints(
   { self: { site } }: SubmissionParts,
   { id, document }: SignedJob,

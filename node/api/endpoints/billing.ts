@@ -1,4 +1,4 @@
-// The endpoints of the local API for billing: invoice settings, refunds and top-ups.
+// Local API endpoints for billing: invoice settings, refunds and top-ups.
 
 import { ok } from '../../../protocol/base/outcome.ts'
 import { amount, oneOf, optional, record, text } from '../../../protocol/base/shape.ts'
@@ -28,7 +28,7 @@ export const billingEndpoints = [
     },
   ),
 
-  /** Without an amount: all that has not been refunded yet. */
+  /** Without an amount, refunds everything not yet refunded. */
   endpoint(
     'POST /v1/refunds',
     {
@@ -84,10 +84,10 @@ export const billingEndpoints = [
 
 async function adjust(
   { loop, watchers }: Services,
-  asked: OperatorRequest,
+  command: OperatorRequest,
 ): Reply<AdjustmentResponse> {
   const response = await watchers.ask((request) =>
-    loop.push({ kind: 'operatorRequested', request, asked }),
+    loop.push({ kind: 'operatorRequested', request, asked: command }),
   )
   return response.kind === 'spoken'
     ? ok({ amount: response.amount ?? '0', detail: response.detail })

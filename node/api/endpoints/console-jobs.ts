@@ -1,4 +1,4 @@
-// The endpoints of the local API by which the web console hands in and changes jobs.
+// Local API endpoints through which the web console submits and modifies jobs.
 
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -68,24 +68,24 @@ const treeShape = record({
     { max: limits.filesPerManifest },
   ),
   directories: list(text({ bytesMax: 4 * limits.pathBytes }), { max: limits.filesPerManifest }),
-  /** The inputs of an earlier job, beside and below these. */
+  /** Tree hash of an earlier job's inputs, to which these files are added. */
   again: optional(hash()),
 })
 
 export const consoleJobEndpoints = [
-  /** Understood as `gridnode submit` would; nothing is handed in. */
+  /** Parses a draft as `gridnode submit` would, without submitting it. */
   endpoint(
     'POST /v1/view/draft',
     { socket: 'none', browser: 'user' },
     json(draftShape, 2 * limits.scriptBytes + 1_048_576),
     async (node, draft, { viewer }): Reply<DraftResponse> => {
-      const answer = await drafted(node, draft, viewer)
-      const prices = answer.job && (await draftPrices(node, answer.job))
-      return ok({ ...answer, ...(prices && { prices }) })
+      const response = await parseDraft(node, draft, viewer)
+      const prices = response.job && (await draftPrices(node, response.job))
+      return ok({ ...response, ...(prices && { prices }) })
     },
   ),
 
-  /** Makes one tree of files whose chunks are here or come later. */
+  /** Builds an input tree. The chunks of its files may be uploaded before or after. */
   endpoint(
     'POST /v1/view/tree',
     { socket: 'user', browser: 'user' },
@@ -94,7 +94,10 @@ export const consoleJobEndpoints = [
       const before =
         again === undefined ? undefined : await loadTree(chunks, again).catch(() => undefined)
       if (again !== undefined && !before) {
-        return refused('not_found', 'the inputs of that job are no longer here; bring them again')
+        return refused(
+          'not_found',
+          'the inputs of that job are no longer stored; upload them again',
+        )
       }
       const own = files.map((file): ManifestFile => ({
         ...file,
@@ -113,7 +116,7 @@ export const consoleJobEndpoints = [
     },
   ),
 
-  /** To hand a job in once more, with changes. */
+  /** Returns a job as a draft for editing and resubmission. */
   endpoint(
     'GET /v1/view/jobs/:id/again',
     { socket: 'none', browser: 'user' },
@@ -122,11 +125,11 @@ export const consoleJobEndpoints = [
       const { document } = get(node.tables, 'jobNotes', job.id)!
       const now = { year: 2000, month: 1, day: 1, hour: 0, minute: 0, second: 0 }
       const alone = { script: document.script, fileName: 'script', args: '', options: [], now }
-      const scripted = await drafted(node, alone, viewer)
+      const scripted = await parseDraft(node, alone, viewer)
       const changed = get(node.tables, 'jobOrders', job.id)?.changed ?? {}
       const latest = { ...document, ...alteredIn(changed) }
       const inputs = parseHash(latest.inputs)
-      const kept = inputs && (await keptInputs(node, inputs))
+      const kept = inputs && (await storedInputs(node, inputs))
       return ok({
         ...jobAgain(latest, scripted.job),
         ...(kept ? { inputs: kept } : inputs && { inputsGone: { sizeBytes: latest.inputs_bytes } }),
@@ -134,31 +137,34 @@ export const consoleJobEndpoints = [
     }),
   ),
 
-  /** What changes a job, signed by the browser's own key. */
+  /** Applies a job control command signed with the browser's own key. */
   endpoint(
     'POST /v1/view/jobs/:id/order',
     { socket: 'none', browser: 'user' },
     note(requestBytesMax),
-    ofJob(async ({ self: { site }, requests }, job, asked, { viewer }): Reply<VerbResponse> => {
-      const read = readRequest(asked.note, { site, from: site, nowMs: clock.now() })
+    ofJob(async ({ self: { site }, requests }, job, params, { viewer }): Reply<VerbResponse> => {
+      const read = readRequest(params.note, { site, from: site, nowMs: clock.now() })
       if (!read.ok) return refused(requestReasons[read.refusal.reason], read.refusal.detail)
       const request = read.value
       if (!isVerb(request.verb) || request.job !== job.id || request.key !== viewer.key) {
-        return refused('malformed', `expected an order for job ${job.id}, signed by this browser`)
+        return refused(
+          'malformed',
+          `expected a control command for job ${job.id}, signed by this browser`,
+        )
       }
-      const answer = await requests.ask({ site, note: asked.note, args: {} }, viewer.isAdmin)
-      if (!answer.ok) return answer
-      return answer.value.kind === 'value'
-        ? ok(answer.value.value as VerbResponse)
-        : refused('internal', 'the node gave an answer that does not fit')
+      const response = await requests.ask({ site, note: params.note, args: {} }, viewer.isAdmin)
+      if (!response.ok) return response
+      return response.value.kind === 'value'
+        ? ok(response.value.value as VerbResponse)
+        : refused('internal', 'unexpected response from the daemon')
     }),
   ),
 ]
 
-async function drafted(node: Services, draft: Draft, viewer: Viewer): Promise<DraftResponse> {
+async function parseDraft(node: Services, draft: Draft, viewer: Viewer): Promise<DraftResponse> {
   const { tables, directory } = node
   const { user, key } = viewer
-  const answer = readDraft(draft, {
+  const response = readDraft(draft, {
     user,
     key,
     site: await siteOptions(directory),
@@ -169,18 +175,21 @@ async function drafted(node: Services, draft: Draft, viewer: Viewer): Promise<Dr
       }
     },
   })
-  return withPreflight(node, answer)
+  return withPreflight(node, response)
 }
 
-/** Faults in that file are told by the command line, which refuses then. */
+/**
+ * Reads the site's default job options. An invalid file is ignored here; the command line reports
+ * it and rejects the job.
+ */
 async function siteOptions(directory: string): Promise<JobOptions> {
   const written = await readFile(join(directory, siteDefaultsFile), 'utf8').catch(() => '')
   const read = readSiteDefaults(written)
   return read.ok ? read.value : {}
 }
 
-/** Undefined when some of the files are gone. */
-async function keptInputs(
+/** Returns undefined if any of the files is no longer stored. */
+async function storedInputs(
   { chunks }: Services,
   inputs: Hash,
 ): Promise<AgainResponse['inputs'] | undefined> {
@@ -190,7 +199,7 @@ async function keptInputs(
   return { treeHash: inputs, sizeBytes: packedSizeOf(manifest), files: manifest.files.length }
 }
 
-/** New files take the place of earlier ones of their names. */
+/** Merges two manifests. New files replace earlier ones with the same path. */
 function withEarlier(own: Manifest, earlier: Manifest | undefined): Manifest {
   const paths = new Set(own.files.map(({ path }) => path))
   const kept = earlier?.files.filter(({ path }) => !paths.has(path)) ?? []

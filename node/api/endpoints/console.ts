@@ -1,4 +1,4 @@
-// The endpoints of the local API that exist for the web console.
+// Local API endpoints for the web console.
 
 import { clip } from '../../../protocol/base/clip.ts'
 import { limits } from '../../../protocol/base/limits.ts'
@@ -58,21 +58,21 @@ import { endpoint, ofAllJobs, ofJob, readerOf } from './endpoint.ts'
 const waitSecondsMax = 25
 const twoDaysMs = 172_800_000
 const forDownload = /^\/v1\/(jobs\/[0-9a-f]{4,12}\/|view\/(jobs\/csv|ledger\/export)(\?|$))/
-/** Of results that one answer names. */
+/** Maximum number of result files in one response. */
 const filesMax = 200
 const printable = /^[^\u0000-\u001f\u007f]*$/
 
 const rowsMax = 100
 const filterBytesMax = 400
 const anyOf = optional(
-  `with at most ${filterBytesMax} bytes, commas between values`,
+  `as comma-separated values of at most ${filterBytesMax} bytes`,
   atMost(filterBytesMax),
 )
-const anyState = optional(`as ${jobStates.join(', ')}, or several with commas`, (states) =>
+const anyState = optional(`as one or more of ${jobStates.join(', ')}, comma-separated`, (states) =>
   states.split(',').every((one) => jobStates.some((state) => state === one)) ? states : undefined,
 )
 
-/** What is chosen by a field alone, and with `-` before it what is left out. */
+/** Job filters. A field name selects matching jobs; with a leading `-` it excludes them. */
 const jobFilter = {
   state: anyState,
   site: anyOf,
@@ -89,7 +89,7 @@ const jobFilter = {
 } satisfies Readonly<Record<keyof JobFilter, unknown>>
 
 const whose = oneOf(['own', 'all'], 'own')
-/** `like`: a part of the name, or all of it with * and ?. */
+/** `like` matches a substring of the name, or the entire name with the wildcards * and ?. */
 const whichJobs = {
   ...jobFilter,
   kind: oneOf(jobKinds, undefined),
@@ -98,7 +98,7 @@ const whichJobs = {
   sort: oneOf(jobSorts, undefined),
 }
 
-/** The key of the person whose jobs are shown; undefined: those of all. */
+/** Returns the key of the user whose jobs are shown, or undefined for all users. */
 function seenBy(whose: 'own' | 'all', reader: Reader): string | undefined {
   if (reader === 'unrestricted') return undefined
   const { key } = reader
@@ -106,21 +106,21 @@ function seenBy(whose: 'own' | 'all', reader: Reader): string | undefined {
 }
 
 const offset = count({ min: 0, max: Number.MAX_SAFE_INTEGER, otherwise: 0 })
-/** A negative one counts from the end. */
-function fromEither(came: string | undefined, name: string): ReturnType<typeof offset> {
-  if (!came?.startsWith('-')) return offset(came, name)
-  const back = offset(came.slice(1), name)
+/** Parses an offset. A negative offset is relative to the end. */
+function signedOffset(input: string | undefined, name: string): ReturnType<typeof offset> {
+  if (!input?.startsWith('-')) return offset(input, name)
+  const back = offset(input.slice(1), name)
   return back.ok ? ok(-back.value) : back
 }
 
 export const consoleEndpoints = [
-  /** A user lets a browser in, by a signed note (protocol/rules/jobs/users/login.ts). */
+  /** Starts a browser login with a note signed by the user (protocol/rules/jobs/users/login.ts). */
   endpoint(
     'POST /v1/logins',
     { socket: 'user', browser: 'none' },
     note(limits.statementBytes),
-    async ({ logins }, asked, { isAdmin }): Reply<LoginResponse> =>
-      logins.begin(asked.note, isAdmin),
+    async ({ logins }, params, { isAdmin }): Reply<LoginResponse> =>
+      logins.begin(params.note, isAdmin),
   ),
 
   endpoint(
@@ -135,7 +135,10 @@ export const consoleEndpoints = [
       }),
   ),
 
-  /** Signed by the browser's key (protocol/rules/jobs/users/session-text.ts). */
+  /**
+   * Opens a session with a request signed by the browser's key
+   * (protocol/rules/jobs/users/session-text.ts).
+   */
   endpoint(
     'POST /v1/session',
     { socket: 'user', browser: 'public' },
@@ -148,8 +151,8 @@ export const consoleEndpoints = [
         signature: hex({ bytes: 64 }),
       }),
     ),
-    async (node, asked): Reply<SessionResponse> => {
-      const opened = await node.logins.open(asked)
+    async (node, params): Reply<SessionResponse> => {
+      const opened = await node.logins.open(params)
       if (!opened.ok) return opened
       const session = { ...opened.value, at: placeNow(node) }
       return ok(
@@ -160,7 +163,7 @@ export const consoleEndpoints = [
     },
   ),
 
-  /** Keeps how the person wants the console to look; an empty value takes a choice back. */
+  /** Stores one of the user's console preferences. An empty value deletes it. */
   endpoint(
     'POST /v1/view/choices',
     { socket: 'none', browser: 'user' },
@@ -170,13 +173,16 @@ export const consoleEndpoints = [
         value: text({ bytesMax: 400, pattern: printable }),
       }),
     ),
-    async ({ directory }, asked, { viewer }): Reply<undefined> => {
-      const done = choose(directory, viewer.user, asked)
+    async ({ directory }, params, { viewer }): Reply<undefined> => {
+      const done = choose(directory, viewer.user, params)
       return done.ok ? ok(undefined) : refused('too_large', done.refusal)
     },
   ),
 
-  /** An address for one download of a result or a log, which a browser saves as it comes. */
+  /**
+   * Issues a single-use URL for a result or log, so that the browser can stream the download to
+   * disk.
+   */
   endpoint(
     'POST /v1/ticket',
     { socket: 'none', browser: 'login' },
@@ -188,7 +194,7 @@ export const consoleEndpoints = [
     async ({ logins }, { path }, { viewer }): Reply<TicketResponse> => logins.ticket(path, viewer),
   ),
 
-  /** Waits for changes of jobs after `since`. `pages`: how many this browser shows. */
+  /** Waits for job changes after `since`. `pages` is the number of pages open in this browser. */
   endpoint(
     'GET /v1/view/changes',
     { socket: 'user', browser: 'login' },
@@ -204,7 +210,7 @@ export const consoleEndpoints = [
     },
   ),
 
-  /** Of this site when none is named; of the last two days when no time is. */
+  /** Defaults to this site and the last two days. */
   endpoint(
     'GET /v1/view/history',
     { socket: 'user', browser: 'login' },
@@ -215,11 +221,13 @@ export const consoleEndpoints = [
     }),
     async ({ self, history }, { site = self.site, from, until }): Reply<HistoryResponse> => {
       const found = await history.read(site, from ?? clock.now() - twoDaysMs, until)
-      return found ? ok(found) : refused('not_found', `nothing is kept of '${clip(site, 64)}' yet`)
+      return found
+        ? ok(found)
+        : refused('not_found', `no history recorded for '${clip(site, 64)}' yet`)
     },
   ),
 
-  /** `sites`: names with commas between them, at most six; this one when none is named. */
+  /** `sites` is a comma-separated list of at most six names. It defaults to this site. */
   endpoint(
     'GET /v1/view/market',
     { socket: 'user', browser: 'admin' },
@@ -241,7 +249,7 @@ export const consoleEndpoints = [
     async ({ today }): Reply<TodayResponse> => ok(await today()),
   ),
 
-  /** Jobs that wait for a place, the next one first. */
+  /** Lists pending jobs in placement order. */
   endpoint(
     'GET /v1/view/queue',
     { socket: 'user', browser: 'admin' },
@@ -262,7 +270,7 @@ export const consoleEndpoints = [
     ),
   ),
 
-  /** What each member and this site have paid one another in the last 30 days. */
+  /** Reports payments between this site and each member in the last 30 days. */
   endpoint(
     'GET /v1/view/trade',
     { socket: 'user', browser: 'auditor' },
@@ -278,18 +286,18 @@ export const consoleEndpoints = [
       skip: count({ min: 0, max: Number.MAX_SAFE_INTEGER, otherwise: 0 }),
       limit: count({ min: 1, max: rowsMax, otherwise: 50 }),
       until: count({ min: 0, max: Number.MAX_SAFE_INTEGER, otherwise: undefined }),
-      /** What was answered before: these jobs again, as they are now. */
-      shown: optional(`with at most ${rowsMax} whole ids`, (ids) => {
+      /** Job ids from an earlier response. Their current state is returned. */
+      shown: optional(`with at most ${rowsMax} complete job ids`, (ids) => {
         const named = ids.split(',')
         return named.length <= rowsMax && named.every((one) => /^[0-9a-f]{12}$/.test(one))
           ? named
           : undefined
       }),
     }),
-    async (node, asked, caller): Reply<JobsPage> => {
+    async (node, params, caller): Reply<JobsPage> => {
       const { tables } = node
       const reader = readerOf(node, caller)
-      const { whose, kind, like, sort, skip, limit, until, shown, ...filter } = asked
+      const { whose, kind, like, sort, skip, limit, until, shown, ...filter } = params
       const page = jobsPage(tables, {
         key: seenBy(whose, reader),
         kind,
@@ -305,7 +313,7 @@ export const consoleEndpoints = [
     },
   ),
 
-  /** All that `/v1/view/jobs` would show on its pages, as CSV. */
+  /** Exports all pages of `/v1/view/jobs` as CSV. */
   endpoint(
     'GET /v1/view/jobs/csv',
     { socket: 'user', browser: 'user' },
@@ -322,8 +330,8 @@ export const consoleEndpoints = [
     'GET /v1/view/jobs/values',
     { socket: 'user', browser: 'user' },
     query({ whose }),
-    async (node, asked, caller): Reply<JobValues> =>
-      ok(jobValues(node.tables, seenBy(asked.whose, readerOf(node, caller)))),
+    async (node, params, caller): Reply<JobValues> =>
+      ok(jobValues(node.tables, seenBy(params.whose, readerOf(node, caller)))),
   ),
 
   endpoint(
@@ -351,21 +359,24 @@ export const consoleEndpoints = [
     ),
   ),
 
-  /** At most 256 KiB; waits until the task writes more. `from` -N: the last N bytes at most. */
+  /**
+   * Returns at most 256 KiB, waiting for new output if there is none. `from` = -N requests the last
+   * N bytes.
+   */
   endpoint(
     'GET /v1/view/jobs/:id/log',
     { socket: 'user', browser: 'user' },
     query({
       task: count({ min: 0, max: limits.taskNumberMax, otherwise: undefined }),
       stream: oneOf(['stdout', 'stderr'], 'stdout'),
-      from: fromEither,
+      from: signedOffset,
       wait: count({ min: 0, max: waitSecondsMax, otherwise: 0 }),
     }),
-    ofJob(async (node, job, { stream, from, wait, ...asked }, { signal }): Reply<LogPart> => {
-      const task = taskMeant(node.tables, job, asked.task)
+    ofJob(async (node, job, { stream, from, wait, ...params }, { signal }): Reply<LogPart> => {
+      const task = taskMeant(node.tables, job, params.task)
       if (!task.ok) return task
-      const wanted = { job: job.id, task: task.value, stream, offset: from, waitSeconds: wait }
-      return ok(await logPart(logPartsOf(node), wanted, signal))
+      const request = { job: job.id, task: task.value, stream, offset: from, waitSeconds: wait }
+      return ok(await logPart(logPartsOf(node), request, signal))
     }, 'contents'),
   ),
 ]

@@ -1,4 +1,4 @@
-// Makes the entries of the table of endpoints (table.ts).
+// Helpers for defining the entries of the endpoint table (table.ts).
 
 import { ok, type Outcome } from '../../../protocol/base/outcome.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
@@ -45,23 +45,23 @@ export function isTrusted(caller: Caller): boolean {
   }
 }
 
-/** Finds the job that `:id` in the path means, and checks that the caller may see `part` of it. */
-export function ofJob<Asked extends { readonly id: string }, Allowed extends Call, T>(
-  answer: (
+/** Resolves `:id` in the path to a job, and checks that the caller may see `part` of it. */
+export function ofJob<Params extends { readonly id: string }, Allowed extends Call, T>(
+  handler: (
     node: Services,
     job: Job,
-    asked: Asked,
+    params: Params,
     caller: Allowed & { readonly reader: Reader },
   ) => Reply<T>,
   part: JobPart = 'control',
-): (node: Services, asked: Asked, caller: Allowed) => Reply<T> {
-  return async (node, asked, caller) => {
+): (node: Services, params: Params, caller: Allowed) => Reply<T> {
+  return async (node, params, caller) => {
     const reader = readerOf(node, caller)
-    const job = jobNamed(node.tables, asked.id, reader, partToFind(caller, part))
+    const job = resolveJob(node.tables, params.id, reader, partToFind(caller, part))
     if (!job.ok) return job
     return (
-      whyPrivate(node, job.value, reader, part) ??
-      answer(node, job.value, asked, { ...caller, reader })
+      checkJobAccess(node, job.value, reader, part) ??
+      handler(node, job.value, params, { ...caller, reader })
     )
   }
 }
@@ -93,14 +93,14 @@ export function ofAllJobs<Params, T>(
   }
 }
 
-function whyPrivate(
+function checkJobAccess(
   { tables, people }: Services,
   job: Job,
   reader: Reader,
   part: JobPart,
 ): ApiRefused | undefined {
   if (reader === 'unrestricted' || maySee(tables, job.id, reader, 'control')) return undefined
-  // The command proves a new key of the owner, and repeats the request.
+  // On this refusal the command proves the owner's new key and retries the request.
   if (job.user === reader.user && !get(tables, 'keys', reader.key)) {
     return people.whyUnproven(reader.key, reader.user)
   }
@@ -112,7 +112,7 @@ function whyPrivate(
       )
 }
 
-function jobNamed(
+function resolveJob(
   tables: Tables,
   id: string,
   reader: Reader,
@@ -125,8 +125,13 @@ function jobNamed(
     if (key.startsWith(id) && maySee(tables, key, reader, part)) found.push(job)
   }
   if (found.length > 1) {
-    return refused('ambiguous', `${found.length} jobs begin with ${id}; add digits`)
+    return refused(
+      'ambiguous',
+      `job id ${id} is ambiguous (${found.length} matches); add more digits`,
+    )
   }
   const only = found[0]
-  return only ? ok(only) : refused('not_found', `no job ${id} at this site; see gridnode status`)
+  return only
+    ? ok(only)
+    : refused('not_found', `job ${id} not found at this site; see gridnode status`)
 }

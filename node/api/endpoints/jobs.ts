@@ -1,4 +1,4 @@
-// The endpoints of the local API for jobs: how they are handed in, looked at and fetched.
+// Local API endpoints for jobs: submission, status, logs and results.
 
 import type { Hash } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
@@ -68,14 +68,17 @@ const task = { min: 0, max: limits.taskNumberMax }
 
 const withConstraints = json(
   record({ job: text(), alter: text({ bytesMax: requestBytesMax }) }),
-  // JSON within JSON: its quotes and line ends are escaped.
+  // The notes are JSON nested in JSON, so their quotes and newlines are escaped.
   2 * (jobNoteBytesMax + requestBytesMax),
 )
-/** The signed job alone, or JSON with it and a signed request that has its owner's wishes. */
+/**
+ * Accepts either the signed job alone, or a JSON object with the job and a signed request that sets
+ * the owner's constraints.
+ */
 const submission: ParamsParser<{ readonly job: string; readonly alter?: string }> = {
   ...withConstraints,
   read(parameters, body) {
-    // A note begins with its kind.
+    // A note starts with its kind, never with a brace.
     if (body[0] === '{'.charCodeAt(0)) return withConstraints.read(parameters, body)
     const job = note(jobNoteBytesMax).read(parameters, body)
     return job.ok ? ok({ job: job.value.note }) : job
@@ -93,7 +96,7 @@ async function* eventsAsSeen(
 }
 
 export const jobEndpoints = [
-  /** The same job again gives the same answer. */
+  /** Idempotent: submitting the same job again returns the same job id. */
   endpoint(
     'POST /v1/jobs',
     { socket: 'user', browser: 'user' },
@@ -102,7 +105,10 @@ export const jobEndpoints = [
       submit({ ...node, mustProve: !isTrusted(caller) }, job, alter),
   ),
 
-  /** Newest first. `like`: a name with * and ?; `owner`: a public key; `site`: with tasks there. */
+  /**
+   * Lists jobs, newest first. `like` is a name pattern with * and ?, `owner` is a public key, and
+   * `site` selects jobs with tasks at that site.
+   */
   endpoint(
     'GET /v1/jobs',
     { socket: 'user', browser: 'none' },
@@ -119,10 +125,10 @@ export const jobEndpoints = [
       queue: stringParam,
       project: stringParam,
     }),
-    async (node, asked, caller): Reply<readonly JobSummary[]> => {
+    async (node, params, caller): Reply<readonly JobSummary[]> => {
       const { tables, people } = node
       const reader = readerOf(node, caller)
-      const jobs = listJobs(tables, asked, ({ id }) => maySee(tables, id, reader, 'summary'))
+      const jobs = listJobs(tables, params, ({ id }) => maySee(tables, id, reader, 'summary'))
       return ok(people.withNearlySpent(jobs).map((job) => asSeen(tables, reader, job)))
     },
   ),
@@ -147,7 +153,7 @@ export const jobEndpoints = [
     }, 'summary'),
   ),
 
-  /** In order of their numbers, from `from` on. A page may have fewer rows, and yet a next one. */
+  /** Lists tasks by number, starting at `from`. A short page is not necessarily the last. */
   endpoint(
     'GET /v1/view/jobs/:id/tasks',
     { socket: 'user', browser: 'user' },
@@ -157,8 +163,8 @@ export const jobEndpoints = [
       from: count({ ...task, otherwise: 0 }),
       limit: count({ min: 1, max: taskPageMax, otherwise: 50 }),
     }),
-    ofJob(async ({ tables }, job, asked, { reader }): Reply<TasksPage> => {
-      const page = taskPage(tables, job, asked)
+    ofJob(async ({ tables }, job, params, { reader }): Reply<TasksPage> => {
+      const page = taskPage(tables, job, params)
       return ok(
         maySee(tables, job.id, reader, 'contents')
           ? page
@@ -183,20 +189,20 @@ export const jobEndpoints = [
     { socket: 'user', browser: 'none' },
     note(limits.statementBytes),
     ofJob(
-      async (node, job, asked): Reply<JobDetail> => cancelJob(node, job, asked.note),
+      async (node, job, params): Reply<JobDetail> => cancelJob(node, job, params.note),
       'summary',
     ),
   ),
 
-  /** What is asked of a job here or at another site. */
+  /** Sends a signed request about a job at this or another site. */
   endpoint(
     'POST /v1/ask',
     { socket: 'user', browser: 'none' },
     json(askShape, 2 * requestBytesMax),
-    async (node, asked, { isAdmin }): Reply<AskResponse> => node.requests.ask(asked, isAdmin),
+    async (node, params, { isAdmin }): Reply<AskResponse> => node.requests.ask(params, isAdmin),
   ),
 
-  /** Until the job has ended and its results are here. */
+  /** Streams events until the job has finished and its results have arrived. */
   endpoint(
     'GET /v1/jobs/:id/events',
     { socket: 'user', browser: 'none' },
@@ -208,7 +214,7 @@ export const jobEndpoints = [
     ),
   ),
 
-  /** `task` may be left out for a single job; `follow`: until the task has ended. */
+  /** `task` is optional for a single-task job. `follow` streams until the task has finished. */
   endpoint(
     'GET /v1/jobs/:id/log',
     { socket: 'user', browser: 'user' },
@@ -217,21 +223,21 @@ export const jobEndpoints = [
       stream: oneOf(['stdout', 'stderr'], 'stdout'),
       follow: booleanParam,
     }),
-    ofJob(async (node, job, { stream, follow, ...asked }, { signal }): Reply<FileStream> => {
-      const only = taskMeant(node.tables, job, asked.task)
+    ofJob(async (node, job, { stream, follow, ...params }, { signal }): Reply<FileStream> => {
+      const only = taskMeant(node.tables, job, params.task)
       if (!only.ok) return only
-      const wanted = { job: job.id, task: only.value, stream, follow }
-      return ok({ sizeBytes: undefined, bytes: taskLog(logPartsOf(node), wanted, signal) })
+      const request = { job: job.id, task: only.value, stream, follow }
+      return ok({ sizeBytes: undefined, bytes: taskLog(logPartsOf(node), request, signal) })
     }, 'contents'),
   ),
 
-  /** `directories`: with promised folders that are empty. */
+  /** `directories` includes declared output directories that are empty. */
   endpoint(
     'GET /v1/jobs/:id/results',
     { socket: 'user', browser: 'none' },
     query({ directories: booleanParam }),
-    ofJob(async ({ tables, chunks }, job, asked): Reply<readonly ResultFile[]> =>
-      resultList(tables, chunks, job, asked).then(ok, stagingRefusal),
+    ofJob(async ({ tables, chunks }, job, params): Reply<readonly ResultFile[]> =>
+      resultList(tables, chunks, job, params).then(ok, stagingRefusal),
     ),
   ),
 
@@ -239,10 +245,7 @@ export const jobEndpoints = [
     'GET /v1/jobs/:id/results/file',
     { socket: 'user', browser: 'user' },
     query({
-      path: required(
-        'with the path of a result as the list of results has it',
-        atMost(limits.pathBytes + 16),
-      ),
+      path: required('with a path from the list of results', atMost(limits.pathBytes + 16)),
     }),
     ofJob(async ({ tables, chunks }, job, { path }): Reply<FileStream> => {
       const found = await resultNamed(tables, chunks, job, path)
@@ -251,7 +254,7 @@ export const jobEndpoints = [
     }, 'contents'),
   ),
 
-  /** All of them as one tar. */
+  /** Returns all results as one tar archive. */
   endpoint(
     'GET /v1/jobs/:id/results/all',
     { socket: 'user', browser: 'user' },
@@ -263,7 +266,7 @@ export const jobEndpoints = [
     ),
   ),
 
-  /** Many small ones, as chunk-bundle.ts says, in the order in which they are named. */
+  /** Returns several small results as one bundle (chunk-bundle.ts), in the requested order. */
   endpoint(
     'POST /v1/jobs/:id/results/files',
     { socket: 'user', browser: 'none' },
@@ -280,26 +283,26 @@ export const jobEndpoints = [
         if (!found) return refused('not_found', `job ${job.id} has no result ${path}`)
         const [hash] = found.chunks
         if (!hash || found.sizeBytes > bundledBytesMax) {
-          return refused('malformed', `${path} is no small file; ask for it alone`)
+          return refused('malformed', `${path} cannot be bundled; request it separately`)
         }
         hashes.push(hash)
       }
       const contents: Uint8Array[] = []
-      for (const [place, small] of (await chunks.readSmall(hashes)).entries()) {
-        const bytes = small ?? (await chunks.read(hashes[place]!))
-        if (!bytes) return refused('not_found', `${paths[place]} is damaged in the spool`)
+      for (const [index, small] of (await chunks.readSmall(hashes)).entries()) {
+        const bytes = small ?? (await chunks.read(hashes[index]!))
+        if (!bytes) return refused('not_found', `${paths[index]} is corrupt in the spool`)
         contents.push(bytes)
       }
       return ok(wholeFile(encodeBundle(contents)))
     }),
   ),
 
-  /** For the batch commands: a list of `BatchRow`, without jobs that are not known. */
+  /** Returns a list of `BatchRow` for the batch commands. Unknown jobs are omitted. */
   endpoint(
     'GET /v1/batch',
     { socket: 'user', browser: 'none' },
     query({
-      jobs: optional(`with at most ${jobsMax} whole ids, 12 of 0-9 and a-f each`, (ids) => {
+      jobs: optional(`with at most ${jobsMax} complete job ids of 12 hexadecimal digits`, (ids) => {
         const named = ids.split(',')
         const fits = named.length <= jobsMax && named.every((one) => /^[0-9a-f]{12}$/.test(one))
         return fits ? named : undefined
@@ -308,21 +311,21 @@ export const jobEndpoints = [
       user: stringParam,
       limit: count({ min: 1, max: 10_000, otherwise: jobsMax }),
     }),
-    async (node, asked, caller): Reply<FileStream> =>
+    async (node, params, caller): Reply<FileStream> =>
       ok({
         sizeBytes: undefined,
         type: 'application/json',
-        bytes: batchText(node.tables, asked, readerOf(node, caller)),
+        bytes: batchText(node.tables, params, readerOf(node, caller)),
       }),
   ),
 
-  /** What a task left; `conflict` while it has not ended. */
+  /** Returns a task's output tree, or `conflict` if the task has not finished. */
   endpoint(
     'GET /v1/jobs/:id/tree',
     { socket: 'user', browser: 'none' },
     query({ task: count({ ...task, otherwise: 0 }) }),
-    ofJob(async (node, job, asked): Reply<ResultTree> =>
-      resultTree(node, job.id, asked.task).catch(stagingRefusal),
+    ofJob(async (node, job, params): Reply<ResultTree> =>
+      resultTree(node, job.id, params.task).catch(stagingRefusal),
     ),
   ),
 
@@ -331,10 +334,10 @@ export const jobEndpoints = [
     { socket: 'user', browser: 'none' },
     query({
       task: count({ ...task, otherwise: 0 }),
-      path: required('with the path of a file as the tree has it', atMost(limits.pathBytes)),
+      path: required('with the path of a file in the tree', atMost(limits.pathBytes)),
     }),
-    ofJob(async (node, job, asked): Reply<FileStream> =>
-      treeFile(node, job.id, asked).catch(stagingRefusal),
+    ofJob(async (node, job, params): Reply<FileStream> =>
+      treeFile(node, job.id, params).catch(stagingRefusal),
     ),
   ),
 ]

@@ -1,5 +1,5 @@
-// The endpoints of the local API for the ledger: what it holds, what waits for its operator, and
-// what he has it say.
+// Local API endpoints for the ledger: its entries, the items that await operator action, and the
+// statements that an operator issues.
 
 import { toHex } from '../../../protocol/base/crypto.ts'
 import { parseHash, parseSiteName, type Hash } from '../../../protocol/base/ids.ts'
@@ -74,7 +74,7 @@ import { draftShape, operatorRequest, operatorShape } from './operator-schema.ts
 const anyIndex = { min: 0, max: Number.MAX_SAFE_INTEGER }
 const directory = text({ bytesMax: 4_096, pattern: /^\// })
 const epochMs = integer({ min: 0, max: 8_640_000_000_000_000 })
-const matching = (pattern: RegExp) => (came: string) => (pattern.test(came) ? came : undefined)
+const matching = (pattern: RegExp) => (input: string) => (pattern.test(input) ? input : undefined)
 
 export const ledgerEndpoints = [
   endpoint(
@@ -104,23 +104,23 @@ export const ledgerEndpoints = [
     },
   ),
 
-  /** The newest entries before `until`, of a kind, with a site or of a hold. */
+  /** Returns the newest entries before `until`, filtered by kind, site or credit hold. */
   endpoint(
     'GET /v1/view/ledger',
     { socket: 'user', browser: 'login' },
     query({
-      kind: orNone('with a kind of statement', (came) =>
-        isStatementKind(came) ? came : undefined,
+      kind: orNone('with a statement kind', (input) =>
+        isStatementKind(input) ? input : undefined,
       ),
-      site: orNone('with the name of a site', parseSiteName),
-      hold: orNone('with 4 to 64 of 0-9 and a-f', matching(/^[0-9a-f]{4,64}$/)),
+      site: orNone('with a site name', parseSiteName),
+      hold: orNone('with 4 to 64 hexadecimal digits', matching(/^[0-9a-f]{4,64}$/)),
       until: count({ ...anyIndex, otherwise: undefined }),
       limit: count({ min: 1, max: 100, otherwise: 50 }),
     }),
-    async (log, asked): Reply<EntriesPage> => ok(await searchEntries(log, asked)),
+    async (log, params): Reply<EntriesPage> => ok(await searchEntries(log, params)),
   ),
 
-  /** All entries about the hold that this one is about. */
+  /** Returns all entries about the same credit hold as this entry. */
   endpoint(
     'GET /v1/view/ledger/hold',
     { socket: 'user', browser: 'login' },
@@ -130,7 +130,7 @@ export const ledgerEndpoints = [
     async (log, { entry }): Reply<readonly LedgerEntryRow[]> => ok(await holdWalk(log, entry)),
   ),
 
-  /** For a browser that checks an entry by itself. */
+  /** Returns the proofs with which a browser verifies an entry independently. */
   endpoint(
     'GET /v1/view/ledger/proof',
     { socket: 'user', browser: 'login' },
@@ -140,7 +140,7 @@ export const ledgerEndpoints = [
     async (node, { entry }): Reply<EntryProof> => entryProof(node, entry),
   ),
 
-  /** A tar archive with the files of an export. */
+  /** Returns the files of an export as a tar archive. */
   endpoint(
     'GET /v1/view/ledger/export',
     { socket: 'user', browser: 'login' },
@@ -148,7 +148,10 @@ export const ledgerEndpoints = [
     async (node): Reply<FileStream> => ok({ sizeBytes: undefined, bytes: ledgerTar(node) }),
   ),
 
-  /** All entries from this index on, or so many, in order, up to the newest of that moment. */
+  /**
+   * Streams up to `limit` entries in order, starting at `from` and ending at the newest entry at
+   * the time of the request.
+   */
   endpoint(
     'GET /v1/ledger/notes',
     { socket: 'user', browser: 'login' },
@@ -161,8 +164,8 @@ export const ledgerEndpoints = [
       if (from < below) {
         return refused(
           'conflict',
-          `entries below ${below} were dropped from this ledger; ` +
-            `read from ${below} on, or an export that has them`,
+          `entries below ${below} were pruned from this ledger; start at ${below}, or read an ` +
+            'export that contains them',
         )
       }
       const size = get(tables, 'ledgerHead', 'head')?.frontier.size ?? 0
@@ -170,7 +173,7 @@ export const ledgerEndpoints = [
     },
   ),
 
-  /** That a statement of ours stands in its addressee's log. */
+  /** Returns the proof that a statement of this site is in its recipient's log. */
   endpoint(
     'GET /v1/ledger/receipt',
     { socket: 'user', browser: 'login' },
@@ -183,24 +186,24 @@ export const ledgerEndpoints = [
     async (node, { entry }): Reply<ReceiptResponse> => receiptOf(node, entry),
   ),
 
-  /** Our local work of a day, as it was said on the ledger. */
+  /** Returns one day's digest of local work, as published on the ledger. */
   endpoint(
     'GET /v1/ledger/digest',
     { socket: 'admin', browser: 'none' },
     query({
-      day: required('with days since 1970', (day) =>
+      day: required('with the number of days since 1970', (day) =>
         /^(0|[1-9][0-9]{0,7})$/.test(day) ? Number(day) : undefined,
       ),
     }),
     async (node, { day }): Reply<DigestResponse> => digestOf(node, day),
   ),
 
-  /** Private documents of a job, as far as they are here. */
+  /** Returns the private documents of a job that are stored at this site. */
   endpoint(
     'GET /v1/ledger/documents',
     { socket: 'admin', browser: 'none' },
     query({
-      job: required('with 4 to 12 of 0-9 and a-f', matching(/^[0-9a-f]{4,12}$/)),
+      job: required('with 4 to 12 hexadecimal digits', matching(/^[0-9a-f]{4,12}$/)),
     }),
     async ({ tables, store }, { job }): Reply<DocumentsResponse> =>
       jobDocuments(tables, store, job),
@@ -217,7 +220,7 @@ export const ledgerEndpoints = [
     async (node): Reply<SnapshotResponse> => snapshot(node),
   ),
 
-  /** `retention_seconds`: no less than the config's. */
+  /** `retention_seconds` must be at least the configured retention. */
   endpoint(
     'POST /v1/ledger/prune',
     {
@@ -233,10 +236,10 @@ export const ledgerEndpoints = [
       }),
       16 * limits.statementBytes,
     ),
-    async (node, asked): Reply<PruneResponse> => prune(node, asked),
+    async (node, params): Reply<PruneResponse> => prune(node, params),
   ),
 
-  /** `directory`: new, or an older export of this ledger. */
+  /** `directory` must be new or contain an earlier export of this ledger. */
   endpoint(
     'POST /v1/ledger/export',
     {
@@ -245,19 +248,19 @@ export const ledgerEndpoints = [
       log: ({ directory }) => ['ledger', 'export', directory],
     },
     json(record({ directory })),
-    async ({ liveLog, store, logKey, snapshots }, asked): Reply<ExportResponse> => {
+    async ({ liveLog, store, logKey, snapshots }, params): Reply<ExportResponse> => {
       try {
         const signed = await liveLog.checkpoint()
-        const exported = await exportLedger(store, logKey, asked.directory, { signed, snapshots })
+        const exported = await exportLedger(store, logKey, params.directory, { signed, snapshots })
         const rootHash = toHex(root(signed.head.frontier))
-        return ok({ ...asked, entries: exported.size, rootHash })
+        return ok({ ...params, entries: exported.size, rootHash })
       } catch (error) {
         return refused('conflict', messageOf(error))
       }
     },
   ),
 
-  /** What a light audit of that site begins with. */
+  /** Returns the starting point for a light audit of that site. */
   endpoint(
     'GET /v1/sites/:site/pair',
     { socket: 'user', browser: 'login' },
@@ -265,15 +268,15 @@ export const ledgerEndpoints = [
     async ({ tables, self }, { site }): Reply<PairResponse> => pairOf(tables, self.site, site),
   ),
 
-  /** A file of that site's log, read live from its node. */
+  /** Returns a file of that site's Merkle log, read live from its daemon. */
   endpoint(
     'GET /v1/sites/:site/log',
     { socket: 'user', browser: 'login' },
     query({
-      // More than the longest name of a tile.
-      path: required('with checkpoint, or a tile as tlog-tiles names it', atMost(128)),
+      // The limit exceeds the longest tile name.
+      path: required('with checkpoint or a tlog-tiles path', atMost(128)),
     }),
-    async (node, asked, { signal }): Reply<FileStream> => siteLogFile(node, { ...asked, signal }),
+    async (node, params, { signal }): Reply<FileStream> => siteLogFile(node, { ...params, signal }),
   ),
 
   endpoint(
@@ -283,7 +286,7 @@ export const ledgerEndpoints = [
     async ({ tables, self }): Reply<FederationResponse> => ok(federationView(tables, self.site)),
   ),
 
-  /** At the founder only. */
+  /** Allowed only at the founder. */
   endpoint(
     'POST /v1/federation/policy',
     {
@@ -306,7 +309,7 @@ export const ledgerEndpoints = [
       ),
   ),
 
-  /** At an authority of the policy only. */
+  /** Allowed only at a site that the policy names as an authority. */
   endpoint(
     'POST /v1/federation/grants',
     {
@@ -337,7 +340,7 @@ export const ledgerEndpoints = [
       ),
   ),
 
-  /** Proofs of lies, oldest first. */
+  /** Lists evidence of misbehavior, oldest first. */
   endpoint(
     'GET /v1/evidence',
     { socket: 'user', browser: 'login' },
@@ -350,14 +353,14 @@ export const ledgerEndpoints = [
     { socket: 'user', browser: 'login' },
     noParams,
     async ({ tables }, { hash: id }): Reply<EvidenceDocument> => {
-      const kept = sorted(tables, 'evidence').find(([, { doc }]) => doc === id)?.[1]
-      return kept
-        ? ok({ id, document: kept.document })
-        : refused('not_found', `no evidence ${id} is kept here; see gridnode evidence`)
+      const stored = sorted(tables, 'evidence').find(([, { doc }]) => doc === id)?.[1]
+      return stored
+        ? ok({ id, document: stored.document })
+        : refused('not_found', `evidence ${id} not found; see gridnode evidence`)
     },
   ),
 
-  /** What waits for the operator, past due first. */
+  /** Lists the items that await operator action, overdue ones first. */
   endpoint(
     'GET /v1/ledger/open',
     { socket: 'user', browser: 'auditor' },
@@ -366,7 +369,10 @@ export const ledgerEndpoints = [
       ok(openRows(tables, self.site, clock.now())),
   ),
 
-  /** The same request again says nothing new; `conflict` with what to do instead. */
+  /**
+   * Issues a statement for the operator. Repeating a request issues nothing new. A `conflict`
+   * response suggests an alternative.
+   */
   endpoint(
     'POST /v1/ledger/word',
     {
@@ -375,32 +381,35 @@ export const ledgerEndpoints = [
       log: (params) => statementArgs(params),
     },
     json(operatorShape),
-    async ({ loop, watchers }, asked): Reply<SpokenResponse> => {
-      const answer = await watchers.ask((request) =>
-        loop.push({ kind: 'operatorRequested', request, asked: operatorRequest(asked) }),
+    async ({ loop, watchers }, params): Reply<SpokenResponse> => {
+      const response = await watchers.ask((request) =>
+        loop.push({ kind: 'operatorRequested', request, asked: operatorRequest(params) }),
       )
-      if (answer.kind !== 'spoken') return refusalOf(answer)
-      const { sids, detail, note, left } = answer
+      if (response.kind !== 'spoken') return refusalOf(response)
+      const { sids, detail, note, left } = response
       return ok({ sids, detail, note, left })
     },
   ),
 
-  /** What `POST /v1/ledger/word`, or a credit, would say now. Nothing is said or signed. */
+  /**
+   * Previews the statements that `POST /v1/ledger/word` or a credit change would issue now. Nothing
+   * is issued or signed with the site's key.
+   */
   endpoint(
     'POST /v1/view/ledger/draft',
     { socket: 'user', browser: 'admin' },
     json(draftShape),
-    async ({ tables, self }, asked): Reply<DraftedResponse> =>
+    async ({ tables, self }, params): Reply<DraftedResponse> =>
       draftedWord(
         { tables, self },
-        asked.verb === 'credit'
-          ? { kind: 'creditRequested', ...asked }
-          : { kind: 'operatorRequested', asked: operatorRequest(asked) },
+        params.verb === 'credit'
+          ? { kind: 'creditRequested', ...params }
+          : { kind: 'operatorRequested', asked: operatorRequest(params) },
         clock.now(),
       ),
   ),
 
-  /** The most that `site` may owe us, from now on. */
+  /** Sets the maximum amount that `site` may owe this site. */
   endpoint(
     'POST /v1/credit',
     {
@@ -410,10 +419,10 @@ export const ledgerEndpoints = [
     },
     json(record({ site: siteName(), limit: amount() })),
     async ({ tables, self, loop, watchers }, { site, limit }): Reply<{ readonly sid: Hash }> => {
-      const answer = await watchers.ask((request) =>
+      const response = await watchers.ask((request) =>
         loop.push({ kind: 'creditRequested', request, site, limit }),
       )
-      if (answer.kind !== 'done') return refusalOf(answer)
+      if (response.kind !== 'done') return refusalOf(response)
       const sid = get(tables, 'ledgerDirections', `${self.site}>${site}`)?.sid
       return sid ? ok({ sid }) : refused('internal', 'the statement is not on the ledger')
     },
@@ -451,8 +460,8 @@ function statementArgs({
   ]
 }
 
-/** The answer to a request for a statement: its sid. */
-function issuedSid(answer: Answer): Outcome<{ readonly sid: Hash }, ApiRefusal> {
-  const sid = answer.kind === 'done' ? parseHash(answer.detail) : undefined
-  return sid ? ok({ sid }) : refusalOf(answer)
+/** Extracts the sid from the response to a request that issues a statement. */
+function issuedSid(response: Answer): Outcome<{ readonly sid: Hash }, ApiRefusal> {
+  const sid = response.kind === 'done' ? parseHash(response.detail) : undefined
+  return sid ? ok({ sid }) : refusalOf(response)
 }

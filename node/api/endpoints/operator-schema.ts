@@ -1,4 +1,4 @@
-// What an operator may have the node say on its ledger, as it comes over the API.
+// Schemas of the API requests with which an operator issues ledger statements.
 
 import type { Hash } from '../../../protocol/base/ids.ts'
 import {
@@ -18,13 +18,13 @@ import type { OperatorRequest } from '../../../protocol/machine/model/operator-r
 const holdPrefix = text({ bytesMax: 64, pattern: /^[0-9a-f]{4,64}$/ })
 const reference = text({ bytesMax: 128, pattern: /^[^\u0000-\u001f\u007f]+$/ })
 
-const words = {
+const requestShapes = {
   accept: record({ hold: holdPrefix, amount: optional(amount()) }),
   dispute: record({
     hold: holdPrefix,
     contested: amount(),
     reason: text({ bytesMax: 256, pattern: /^[^\u0000-\u001f\u007f]+$/ }),
-    /** Hash of what supports it; '' for nothing. */
+    /** Hash of the supporting document, or '' for none. */
     doc: text({ bytesMax: 64, pattern: /^([0-9a-f]{64})?$/ }),
   }),
   offer: record({ hold: holdPrefix, amount: amount() }),
@@ -41,15 +41,15 @@ const words = {
   close: record({ site: siteName(), forgive: integer({ min: 0, max: 1 }) }),
 }
 
-export const operatorShape = union('verb', words)
-/** `credit` has an endpoint of its own, too. */
+export const operatorShape = union('verb', requestShapes)
+/** Also accepts `credit`, which is issued through a separate endpoint. */
 export const draftShape = union('verb', {
-  ...words,
+  ...requestShapes,
   credit: record({ site: siteName(), limit: amount() }),
 })
 
-export function operatorRequest(asked: Shaped<typeof operatorShape>): OperatorRequest {
-  if (asked.verb === 'close') return { ...asked, forgive: asked.forgive === 1 }
-  if (asked.verb === 'dispute') return { ...asked, doc: asked.doc as Hash | '' }
-  return asked
+export function operatorRequest(params: Shaped<typeof operatorShape>): OperatorRequest {
+  if (params.verb === 'close') return { ...params, forgive: params.forgive === 1 }
+  if (params.verb === 'dispute') return { ...params, doc: params.doc as Hash | '' }
+  return params
 }

@@ -1,4 +1,4 @@
-// The endpoints of the local API for what a job would cost.
+// Local API endpoints for quotes and preflight checks of a job.
 
 import { ok } from '../../../protocol/base/outcome.ts'
 import { integer, optional, record, text } from '../../../protocol/base/shape.ts'
@@ -10,10 +10,10 @@ import type { Reply } from '../../http/refusal.ts'
 import { addressNotes, preflight } from '../preflight.ts'
 import { endpoint } from './endpoint.ts'
 
-const question = record({
+const quoteRequest = record({
   job: jobDocumentShape,
   wishes: optional(constraintsShape),
-  /** Until when, as it was typed: the quote is found again by it. */
+  /** The job's time options as typed. They are part of the quote's cache key. */
   times: optional(text({ bytesMax: 200 })),
 })
 
@@ -25,16 +25,19 @@ const preflightRequest = record({
 })
 
 export const quoteEndpoints = [
-  /** The default budget of an unsigned job, and notes for its owner. No other site is asked. */
+  /**
+   * Returns the default budget of an unsigned job and notes for its owner. No other site is
+   * queried.
+   */
   endpoint(
     'POST /v1/preflight',
     { socket: 'user', browser: 'none' },
     json(preflightRequest, 2 * jobNoteBytesMax),
-    async (node, { job, wishes = {}, has_budget }): Reply<PreflightResponse> =>
-      ok(preflight(node, { job, wishes, hasBudget: has_budget === 1 })),
+    async (node, { job, wishes: constraints = {}, has_budget }): Reply<PreflightResponse> =>
+      ok(preflight(node, { job, wishes: constraints, hasBudget: has_budget === 1 })),
   ),
 
-  /** Notes on the addresses that would get no mail about a job. */
+  /** Returns notes on the addresses that would receive no mail about a job. */
   endpoint(
     'POST /v1/preflight/mail',
     { socket: 'user', browser: 'none' },
@@ -43,16 +46,16 @@ export const quoteEndpoints = [
       ok(addressNotes(node, to)),
   ),
 
-  /** The fields of a job, unsigned. Sites are asked for bids, and nothing is awarded. */
+  /** Quotes an unsigned job: sites are asked for bids, but nothing is awarded. */
   endpoint(
     'POST /v1/quotes',
     { socket: 'user', browser: 'user' },
-    json(question, 2 * jobNoteBytesMax),
-    async ({ quotes, people }, { job, wishes = {}, times }): Reply<QuoteResponse> =>
-      (await people.whyNotInProject(job)) ?? quotes.ask(job, wishes, times),
+    json(quoteRequest, 2 * jobNoteBytesMax),
+    async ({ quotes, people }, { job, wishes: constraints = {}, times }): Reply<QuoteResponse> =>
+      (await people.whyNotInProject(job)) ?? quotes.ask(job, constraints, times),
   ),
 
-  /** A quote of the last ten minutes. */
+  /** Returns a cached quote from the last ten minutes. */
   endpoint(
     'GET /v1/quotes/:hash',
     { socket: 'user', browser: 'none' },

@@ -1,4 +1,4 @@
-// The endpoints of the local API that retire members, block guests, and show a project's homes.
+// Local API endpoints that retire members, block guests, and list a project's homes.
 
 import { ok } from '../../../protocol/base/outcome.ts'
 import { integer, optional, record, siteName, text } from '../../../protocol/base/shape.ts'
@@ -27,7 +27,7 @@ export const relationEndpoints = [
       ok(sorted(tables, 'blocked').map(([, block]) => block)),
   ),
 
-  /** Without `user`: the whole site. */
+  /** Without `user`, blocks the entire site. */
   endpoint(
     'POST /v1/guests/block',
     {
@@ -36,7 +36,7 @@ export const relationEndpoints = [
       log: (params) => ['guests', 'block', guestArg(params), '--reason', params.reason],
     },
     json(record({ ...guest, reason })),
-    async (node, asked): Reply<SpokenResponse> => carryOut(node, { verb: 'block', ...asked }),
+    async (node, params): Reply<SpokenResponse> => execute(node, { verb: 'block', ...params }),
   ),
 
   endpoint(
@@ -47,7 +47,7 @@ export const relationEndpoints = [
       log: (params) => ['guests', 'unblock', guestArg(params)],
     },
     json(record(guest)),
-    async (node, asked): Reply<SpokenResponse> => carryOut(node, { verb: 'unblock', ...asked }),
+    async (node, params): Reply<SpokenResponse> => execute(node, { verb: 'unblock', ...params }),
   ),
 
   endpoint(
@@ -64,7 +64,7 @@ export const relationEndpoints = [
     },
     json(record({ site: siteName(), forgive: integer({ min: 0, max: 1 }) })),
     async (node, { site, forgive }): Reply<SpokenResponse> =>
-      carryOut(node, { verb: 'retire', site, forgive: forgive === 1 }),
+      execute(node, { verb: 'retire', site, forgive: forgive === 1 }),
   ),
 
   endpoint(
@@ -75,10 +75,10 @@ export const relationEndpoints = [
       log: ({ site }) => ['federation', 'retire', site, '--undo'],
     },
     json(record({ site: siteName() })),
-    async (node, { site }): Reply<SpokenResponse> => carryOut(node, { verb: 'reinstate', site }),
+    async (node, { site }): Reply<SpokenResponse> => execute(node, { verb: 'reinstate', site }),
   ),
 
-  /** Without `month`: the present period of the project's allowance. */
+  /** Without `month`, reports the current period of the project's allowance. */
   endpoint(
     'GET /v1/projects/homes',
     { socket: 'admin', browser: 'none' },
@@ -97,14 +97,14 @@ function guestArg({ site, user }: { readonly site: string; readonly user?: strin
   return user ? `${user}@${site}` : site
 }
 
-async function carryOut(
+async function execute(
   { loop, watchers }: Pick<Services, 'loop' | 'watchers'>,
-  asked: RelationRequest,
+  params: RelationRequest,
 ): Reply<SpokenResponse> {
-  const answer = await watchers.ask((request) =>
-    loop.push({ kind: 'operatorRequested', request, asked }),
+  const response = await watchers.ask((request) =>
+    loop.push({ kind: 'operatorRequested', request, asked: params }),
   )
-  if (answer.kind !== 'spoken') return refusalOf(answer)
-  const { sids, detail, note, left } = answer
+  if (response.kind !== 'spoken') return refusalOf(response)
+  const { sids, detail, note, left } = response
   return ok({ sids, detail, note, left })
 }

@@ -1,5 +1,4 @@
-// The endpoints of the local API for what jobs have used and cost: by month, and what a person may
-// still spend.
+// Local API endpoints for usage and cost: monthly reports, and a user's remaining allowance.
 
 import {
   parseSplit,
@@ -29,7 +28,10 @@ import { endpoint, readerOf } from './endpoint.ts'
 const month = required('as a month such as 2026-03', parseMonth)
 
 export const reportEndpoints = [
-  /** Both months are included. `by` is a list of columns; home to queue choose exact values. */
+  /**
+   * Both months are inclusive. `by` lists the grouping columns; `home` to `queue` are exact-match
+   * filters.
+   */
   endpoint(
     'GET /v1/report',
     { socket: 'user', browser: 'user' },
@@ -37,72 +39,72 @@ export const reportEndpoints = [
       from: month,
       until: month,
       scope: oneOf(reportScopes, 'own'),
-      by: required(`as some of ${reportGroups.join()}`, parseSplit),
+      by: required(`as one or more of ${reportGroups.join()}`, parseSplit),
       home: stringParam,
       site: stringParam,
       user: stringParam,
       project: stringParam,
       queue: stringParam,
     }),
-    async (node, { from, until, scope, by, ...asked }, caller): Reply<ReportResponse> => {
+    async (node, { from, until, scope, by, ...filters }, caller): Reply<ReportResponse> => {
       const { tables, self } = node
       const usage = visibleUsage(node, caller)
       const isAll = usage === 'all'
       if (!isAll && usage.user === '') {
         return refused('unproven', 'run gridnode account to prove your key')
       }
-      if (!isAll && (scope !== 'own' || (asked.user ?? usage.user) !== usage.user)) {
+      if (!isAll && (scope !== 'own' || (filters.user ?? usage.user) !== usage.user)) {
         return refused(
           'not_admin',
-          'the report of all is for the administrator: ' + 'gridnode open --admin',
+          'only an administrator can report on all users: gridnode open --admin',
         )
       }
-      const only = isAll ? asked : { ...asked, user: usage.user }
+      const only = isAll ? filters : { ...filters, user: usage.user }
       const isByJob = by.includes('job')
       if (isByJob && scope !== 'own') {
         return refused(
           'malformed',
-          "by job there are only own jobs: other sites' are in " + 'gridnode invoice',
+          "a report by job covers only this site's jobs; for guest jobs see gridnode invoice",
         )
       }
       const months = [
         ...(await uncountedCharges(node)),
         ...sorted(tables, 'usageMonths').map(([, record]) => record),
       ].toSorted((a, b) => compareBytes(a.month, b.month))
-      const kept = isByJob ? sorted(tables, 'jobUsage').map(([, record]) => record) : months
+      const records = isByJob ? sorted(tables, 'jobUsage').map(([, record]) => record) : months
       const first = months[0]?.month
       const known = first === undefined ? undefined : { from: first, until: monthOf(clock.now()) }
       const projects = [...(self.people?.projects.keys() ?? [])]
-      const question = { us: self.site, scope, from, until, only, known, projects }
-      const made = reportOf(kept, { ...question, by })
-      if (!made.ok) {
+      const selection = { us: self.site, scope, from, until, only, known, projects }
+      const report = reportOf(records, { ...selection, by })
+      if (!report.ok) {
         return refused(
           'too_large',
-          `more than ${made.refusal.max} rows; choose a shorter period, ` +
-            (isByJob ? 'one user or one project' : 'or split it by less'),
+          `more than ${report.refusal.max} rows; choose a shorter period, ` +
+            (isByJob ? 'one user or one project' : 'or group by fewer columns'),
         )
       }
-      const { rows, total } = made.value
-      const all = isByJob ? reportOf(months, { ...question, by: [] }) : made
+      const { rows, total } = report.value
+      const all = isByJob ? reportOf(months, { ...selection, by: [] }) : report
       const unlisted = all.ok ? restOf(all.value.total, total) : undefined
-      const since = kept[0]?.month
+      const since = records[0]?.month
       return ok({
         site: self.site,
         scope,
-        by: made.value.by,
+        by: report.value.by,
         rows: rows.map(({ of, ran, ...sums }) => ({
           of,
-          ...sumsAnswer(sums),
+          ...sumsResponse(sums),
           ...(ran && { ran }),
         })),
-        total: sumsAnswer(total),
-        ...(unlisted && { unlisted: sumsAnswer(unlisted) }),
+        total: sumsResponse(total),
+        ...(unlisted && { unlisted: sumsResponse(unlisted) }),
         ...(since !== undefined && { since }),
       })
     },
   ),
 
-  /** Of who has logged the browser in. */
+  /** Returns the usage and allowances of the logged-in user. */
   endpoint(
     'GET /v1/view/money',
     { socket: 'none', browser: 'user' },
@@ -124,7 +126,7 @@ export const reportEndpoints = [
 function visibleUsage(node: Services, caller: Caller): 'all' | { readonly user: string } {
   switch (caller.via) {
     case 'socket': {
-      // At a socket, usage is as public as the list of jobs.
+      // On a socket, usage has the same visibility as the job list.
       const reader = readerOf(node, caller)
       return seesOnlyOwn(reader) ? { user: provenName(node.tables, reader) } : 'all'
     }
@@ -135,7 +137,7 @@ function visibleUsage(node: Services, caller: Caller): 'all' | { readonly user: 
   }
 }
 
-function sumsAnswer(sums: ReportSums): ReportSumsResponse {
+function sumsResponse(sums: ReportSums): ReportSumsResponse {
   const { tasks, failed, core_s, gib_s, amount, jobs } = sums
   const { cpu_ms, measured_s, gpu_s, waited_s, failed_s } = sums
   return {

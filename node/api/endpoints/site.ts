@@ -1,5 +1,4 @@
-// The endpoints of the local API for the site itself: its state, its chunks, other sites and their
-// guests, and what its administrator sets.
+// Local API endpoints for the site itself: status, chunks, peers, guest jobs and administration.
 
 import { clip } from '../../../protocol/base/clip.ts'
 import { sha256Hex, toHex } from '../../../protocol/base/crypto.ts'
@@ -50,8 +49,8 @@ import { offerRow, peerRows } from '../../views/site/site-view.ts'
 import { actSorts, actsPage } from '../admin-log.ts'
 import { endpoint, ofAllJobs } from './endpoint.ts'
 
-/** So many names a refusal lists. */
-const namesTold = 20
+/** Maximum number of site names listed in an error message. */
+const listedNamesMax = 20
 
 export const siteEndpoints = [
   endpoint(
@@ -78,7 +77,7 @@ export const siteEndpoints = [
     },
   ),
 
-  /** What is wrong here, and what mends it. */
+  /** Checks the site and suggests fixes. */
   endpoint(
     'GET /v1/health',
     { socket: 'user', browser: 'admin' },
@@ -86,7 +85,7 @@ export const siteEndpoints = [
     async ({ health }): Reply<HealthResponse> => ok(await health.look()),
   ),
 
-  /** In the text format of Prometheus. */
+  /** Returns metrics in the Prometheus text format. */
   endpoint(
     'GET /v1/metrics',
     { socket: 'user', browser: 'none' },
@@ -95,7 +94,7 @@ export const siteEndpoints = [
       ok(wholeFile(Buffer.from((await metrics.text('')).text))),
   ),
 
-  /** Which of these chunks the node lacks. */
+  /** Returns the hashes of the chunks that the daemon does not have. */
   endpoint(
     'POST /v1/chunks/missing',
     { socket: 'user', browser: 'user' },
@@ -106,14 +105,18 @@ export const siteEndpoints = [
     },
   ),
 
-  /** Many small ones (chunk-bundle.ts). */
+  /** Uploads several small chunks as one bundle (chunk-bundle.ts). */
   endpoint(
     'PUT /v1/chunks',
     { socket: 'user', browser: 'user' },
     bytes(bundleBytesMax),
-    async ({ chunks }, asked): Reply<undefined> => {
-      const all = decodeBundle(asked.bytes)
-      if (!all) return refused('malformed', 'expected small chunks, each after its length')
+    async ({ chunks }, params): Reply<undefined> => {
+      const all = decodeBundle(params.bytes)
+      if (!all)
+        return refused(
+          'malformed',
+          'invalid bundle: expected small chunks, each prefixed with its length',
+        )
       return Promise.all(all.map((one) => chunks.put(sha256Hex(one), one))).then(
         () => ok(undefined),
         stagingRefusal,
@@ -121,16 +124,16 @@ export const siteEndpoints = [
     },
   ),
 
-  /** Refused with `malformed` unless the bytes have this hash. */
+  /** Returns `malformed` unless the body has this hash. */
   endpoint(
     'PUT /v1/chunks/:hash',
     { socket: 'user', browser: 'user' },
     bytes(limits.chunkBytes),
-    async ({ chunks }, asked): Reply<undefined> =>
-      chunks.put(asked.hash, asked.bytes).then(() => ok(undefined), stagingRefusal),
+    async ({ chunks }, params): Reply<undefined> =>
+      chunks.put(params.hash, params.bytes).then(() => ok(undefined), stagingRefusal),
   ),
 
-  /** Of all sites, or of those that `where` is true for. */
+  /** Lists the offers of all sites, or of those that satisfy `where`. */
   endpoint(
     'GET /v1/offers',
     { socket: 'user', browser: 'login' },
@@ -143,43 +146,46 @@ export const siteEndpoints = [
       }
       const now = clock.now()
       return ok(
-        sorted(tables, 'offers').flatMap(([, kept]) => {
-          const asked = askedAttributes(
-            kept.offer,
+        sorted(tables, 'offers').flatMap(([, stored]) => {
+          const priced = askedAttributes(
+            stored.offer,
             { ...smallTask, home: self.site },
             now,
             self.people?.ownWorkPermille,
           )
-          const attributes = { ...offerAttributes(kept.offer), ...asked }
+          const attributes = { ...offerAttributes(stored.offer), ...priced }
           const met = compiled?.ok ? compiled.value(attributes) : ok(true)
-          return met.ok && met.value ? [offerRow(tables, self, kept, now)] : []
+          return met.ok && met.value ? [offerRow(tables, self, stored, now)] : []
         }),
       )
     },
   ),
 
-  /** Of this site, unless another one is named. */
+  /** Defaults to this site. */
   endpoint(
     'GET /v1/prices',
     { socket: 'user', browser: 'login' },
     query({ site: stringParam }),
     async ({ tables, self }, { site = self.site }): Reply<PricesResponse> => {
-      const answer = pricesAnswer(tables, self.site, site, clock.now())
-      if (answer) return ok(answer)
+      const response = pricesAnswer(tables, self.site, site, clock.now())
+      if (response) return ok(response)
       if (site === self.site) {
-        return refused('not_found', 'this site makes no offer now: gridnode health says why')
+        return refused(
+          'not_found',
+          'this site currently publishes no offer; run gridnode health for the reason',
+        )
       }
       const known = sorted(tables, 'offers')
-        .slice(0, namesTold)
+        .slice(0, listedNamesMax)
         .map(([name]) => name)
       return refused(
         'not_found',
-        `no offer of '${clip(site, 64)}' is known; ` + `known are: ${known.join(', ') || 'none'}`,
+        `no offer from '${clip(site, 64)}'; sites with offers: ${known.join(', ') || 'none'}`,
       )
     },
   ),
 
-  /** Of all other sites with an offer, by this site's own ledger. */
+  /** Reports the reliability of every other site with an offer, computed from the local ledger. */
   endpoint(
     'GET /v1/view/promises',
     { socket: 'user', browser: 'login' },
@@ -201,7 +207,7 @@ export const siteEndpoints = [
       ),
   ),
 
-  /** What was done for the whole site; for its administrator, here or in a browser. */
+  /** Returns the admin log. Requires an administrator, on the socket or in a browser. */
   endpoint(
     'GET /v1/acts',
     { socket: 'admin', browser: 'admin' },
@@ -210,7 +216,7 @@ export const siteEndpoints = [
       skip: count({ min: 0, max: Number.MAX_SAFE_INTEGER, otherwise: 0 }),
       limit: count({ min: 1, max: 1_000, otherwise: 100 }),
     }),
-    async ({ tables }, asked): Reply<ActsPage> => ok(actsPage(tables, asked)),
+    async ({ tables }, params): Reply<ActsPage> => ok(actsPage(tables, params)),
   ),
 
   /** Sends a test mail through `notify.mail`, under the daemon's account and restrictions. */
@@ -229,7 +235,7 @@ export const siteEndpoints = [
       ),
   ),
 
-  /** Reads the config again. */
+  /** Reloads the config. */
   endpoint(
     'POST /v1/reload',
     {
@@ -245,7 +251,7 @@ export const siteEndpoints = [
     },
   ),
 
-  /** Copies the site, all but the root key, into a new directory of the node's machine. */
+  /** Copies the site, except for the root key, to a new directory on the daemon's machine. */
   endpoint(
     'POST /v1/backup',
     {
@@ -254,17 +260,17 @@ export const siteEndpoints = [
       log: ({ directory }) => ['backup', directory],
     },
     json(record({ directory: text({ bytesMax: 4_096, pattern: /^\// }) })),
-    async ({ directory, store }, asked): Reply<BackupResponse> => {
+    async ({ directory, store }, params): Reply<BackupResponse> => {
       try {
-        const records = await backUp({ directory, store, target: asked.directory })
-        return ok({ ...asked, records })
+        const records = await backUp({ directory, store, target: params.directory })
+        return ok({ ...params, records })
       } catch (error) {
         return refused('conflict', messageOf(error))
       }
     },
   ),
 
-  /** `drain`: 1 takes the site out of work, 0 gives it back. */
+  /** `drain` = 1 drains the site; 0 resumes it. */
   endpoint(
     'POST /v1/drain',
     {
@@ -275,25 +281,28 @@ export const siteEndpoints = [
     },
     json(record({ drain: integer({ min: 0, max: 1 }), reason: text({ bytesMax: 256 }) })),
     async ({ loop, watchers }, { drain, reason }): Reply<{ readonly detail: string }> => {
-      const answer = await watchers.ask((request) =>
+      const response = await watchers.ask((request) =>
         loop.push({ kind: 'drainRequested', request, drain: drain === 1, reason }),
       )
-      return answer.kind === 'done' ? ok({ detail: answer.detail }) : refusalOf(answer)
+      return response.kind === 'done' ? ok({ detail: response.detail }) : refusalOf(response)
     },
   ),
 
-  /** The last calls of other sites for bids. They name the jobs of others. */
+  /**
+   * Lists recent calls for bids from other sites. Restricted because they identify other users'
+   * jobs.
+   */
   endpoint(
     'GET /v1/bids',
     { socket: 'admin', browser: 'none' },
     query({
       limit: count({ min: 1, max: 1_000, otherwise: 20 }),
-      home: optional('with the name of a site', parseSiteName),
+      home: optional('with a site name', parseSiteName),
     }),
-    async ({ tables }, asked): Reply<BidsResponse> => ok(bidsAnswer(tables, asked)),
+    async ({ tables }, params): Reply<BidsResponse> => ok(bidsAnswer(tables, params)),
   ),
 
-  /** Jobs of other sites that are here, the oldest first. */
+  /** Lists the guest jobs at this site, oldest first. */
   endpoint(
     'GET /v1/guests',
     { socket: 'user', browser: 'none' },
@@ -305,7 +314,7 @@ export const siteEndpoints = [
     ),
   ),
 
-  /** `id`: of the job, or what the scheduler calls it. */
+  /** Cancels a guest job. `id` is its job id or its id in the scheduler. */
   endpoint(
     'POST /v1/guests/end',
     {
@@ -326,15 +335,15 @@ export const siteEndpoints = [
         row: { home, owner, job },
       } = found.value
       const tranches = found.value.tranches.map((tranche) => tranche.id)
-      const answer = await watchers.ask((request) =>
+      const response = await watchers.ask((request) =>
         loop.push({ kind: 'guestsEndRequested', request, tranches, reason }),
       )
-      if (answer.kind !== 'done') return refusalOf(answer)
-      return ok({ home, owner, job, tasks: Number(answer.detail) })
+      if (response.kind !== 'done') return refusalOf(response)
+      return ok({ home, owner, job, tasks: Number(response.detail) })
     },
   ),
 
-  /** A token with which another site joins the federation. */
+  /** Creates a token with which another site can join the federation. */
   endpoint(
     'POST /v1/invites',
     {
@@ -347,7 +356,7 @@ export const siteEndpoints = [
       const { self, loop, tables, watchers, network, networkKey } = node
       const secret = toHex(entropy.randomBytes(secretBytes))
       const expiresEpochMs = clock.now() + validSeconds * 1000
-      const answer = await watchers.ask((request) =>
+      const response = await watchers.ask((request) =>
         loop.push({
           kind: 'inviteRequested',
           request,
@@ -355,7 +364,7 @@ export const siteEndpoints = [
           expiresEpochMs,
         }),
       )
-      if (answer.kind !== 'done') return refusalOf(answer)
+      if (response.kind !== 'done') return refusalOf(response)
       const token = formatJoinToken({
         federation: self.federation,
         name: ledgerHead(viewOf(tables))?.federationName ?? '',
@@ -370,7 +379,10 @@ export const siteEndpoints = [
   ),
 ]
 
-/** Undefined while the scheduler does not answer, and where it does not tell. */
+/**
+ * Returns the size of one compute node, or undefined if the scheduler is unreachable or does not
+ * report it.
+ */
 export function wholeNodeOf(capacity: CapacityRecord | undefined): NodeInfo['node'] {
   if (!capacity) return undefined
   const { reachable, coresPerTaskMax, memoryMibPerTaskMax, node } = capacity

@@ -1,5 +1,5 @@
-// All endpoints of the local API. They are for good: a route, its parameters and the keys of its
-// JSON keep their meaning, and new ones come beside them.
+// The table of all local API endpoints. The API is stable: routes, parameters and JSON keys keep
+// their meaning, and changes only add to them.
 
 import { billingEndpoints } from './billing.ts'
 import { consoleJobEndpoints } from './console-jobs.ts'

@@ -1,4 +1,4 @@
-// The endpoints of the local API for templates of jobs, which the web console starts with.
+// Local API endpoints for the job templates of the web console.
 
 import { clip } from '../../../protocol/base/clip.ts'
 import { limits } from '../../../protocol/base/limits.ts'
@@ -39,7 +39,7 @@ export const templateEndpoints = [
     'GET /v1/view/template',
     { socket: 'user', browser: 'user' },
     query({
-      name: required('with the name of a template', atMost(100)),
+      name: required('with a template name', atMost(100)),
       whose: oneOf(['own', 'site'], 'site'),
     }),
     async ({ directory }, { name, whose }, caller): Reply<Template> => {
@@ -47,11 +47,11 @@ export const templateEndpoints = [
         whose === 'site'
           ? await siteTemplate(directory, name)
           : ownTemplates(directory, sessionOf(caller)?.user ?? '').find((one) => one.name === name)
-      return found ? ok(found) : refused('not_found', `there is no template ${clip(name, 64)}`)
+      return found ? ok(found) : refused('not_found', `template ${clip(name, 64)} not found`)
     },
   ),
 
-  /** Saves, renames or removes a template of the person's own. */
+  /** Saves, renames or deletes one of the user's own templates. */
   endpoint(
     'POST /v1/view/templates',
     { socket: 'none', browser: 'user' },

@@ -1,4 +1,4 @@
-// The endpoints of the local API for the people of the site and their keys.
+// Local API endpoints for the site's users and their keys.
 
 import { ok } from '../../../protocol/base/outcome.ts'
 import { hex, integer, optional, record, text } from '../../../protocol/base/shape.ts'
@@ -26,7 +26,7 @@ type Done = { readonly detail: string }
 const user = text({ bytesMax: 64, pattern: userPattern })
 
 export const usersEndpoints = [
-  /** The name of a file by which the login of this machine proves a key [NAME-2]. */
+  /** Returns the name of the file with which a local login proves a key [NAME-2]. */
   endpoint(
     'POST /v1/people/nonce',
     { socket: 'user', browser: 'none' },
@@ -34,7 +34,7 @@ export const usersEndpoints = [
     async ({ people }): Reply<NonceResponse> => people.nonce(),
   ),
 
-  /** The file is written. */
+  /** Completes the proof after the client has written the file. */
   endpoint(
     'POST /v1/people',
     { socket: 'user', browser: 'none' },
@@ -42,7 +42,7 @@ export const usersEndpoints = [
     async ({ people }, { nonce }): Reply<Done> => people.proveByLogin(nonce),
   ),
 
-  /** Who the browser speaks for, and by which other keys. */
+  /** Returns the account of the logged-in user, including the user's other keys. */
   endpoint(
     'GET /v1/view/account',
     { socket: 'none', browser: 'user' },
@@ -51,28 +51,28 @@ export const usersEndpoints = [
       ok(await people.account(viewer.user)),
   ),
 
-  /** Takes a key back, signed by the browser's own. A browser lets no further keys in. */
+  /** Revokes a key on a request signed with the browser's own key. A browser cannot add keys. */
   endpoint(
     'POST /v1/view/account',
     { socket: 'none', browser: 'user' },
     note(requestBytesMax),
-    async ({ self: { site }, requests }, asked, { viewer }): Reply<AccountResponse> => {
-      const read = readRequest(asked.note, { site, from: site, nowMs: clock.now() })
+    async ({ self: { site }, requests }, params, { viewer }): Reply<AccountResponse> => {
+      const read = readRequest(params.note, { site, from: site, nowMs: clock.now() })
       if (!read.ok) return refused(requestReasons[read.refusal.reason], read.refusal.detail)
       const { verb, key, user: name, keys } = read.value
       const isOwn = key === viewer.key && name === viewer.user
       if (verb !== 'account' || !isOwn || keys?.remove === undefined || keys.add !== undefined) {
-        return refused('malformed', 'expected a key to take back, signed by this browser')
+        return refused('malformed', 'expected a request to revoke a key, signed by this browser')
       }
-      const answer = await requests.ask({ site, note: asked.note, args: {} }, false)
-      if (!answer.ok) return answer
-      return answer.value.kind === 'value'
-        ? ok(answer.value.value as AccountResponse)
-        : refused('internal', 'the node gave an answer that does not fit')
+      const response = await requests.ask({ site, note: params.note, args: {} }, false)
+      if (!response.ok) return response
+      return response.value.kind === 'value'
+        ? ok(response.value.value as AccountResponse)
+        : refused('internal', 'unexpected response from the daemon')
     },
   ),
 
-  /** Of what the person is told for all jobs. */
+  /** Returns the user's default notification settings. */
   endpoint(
     'GET /v1/view/notices',
     { socket: 'none', browser: 'user' },
@@ -85,13 +85,13 @@ export const usersEndpoints = [
       }),
   ),
 
-  /** Counts for the jobs that are handed in from now on. */
+  /** Sets the defaults for jobs submitted from now on. */
   endpoint(
     'POST /v1/view/notices',
     { socket: 'none', browser: 'user' },
     json(record({ notify: constraintFields.notify, notify_to: constraintFields.notify_to })),
-    async ({ directory, mailDomains }, asked, { viewer }): Reply<undefined> => {
-      const done = constraintNotices(directory, viewer.user, asked, mailDomains())
+    async ({ directory, mailDomains }, params, { viewer }): Reply<undefined> => {
+      const done = constraintNotices(directory, viewer.user, params, mailDomains())
       return done.ok ? ok(undefined) : refused('malformed', done.refusal)
     },
   ),
@@ -100,7 +100,7 @@ export const usersEndpoints = [
     'GET /v1/people',
     { socket: 'admin', browser: 'none' },
     query({ user: stringParam }),
-    async ({ people }, asked): Reply<readonly UserRow[]> => ok(people.list(asked.user)),
+    async ({ people }, params): Reply<readonly UserRow[]> => ok(people.list(params.user)),
   ),
 
   endpoint(
@@ -110,7 +110,7 @@ export const usersEndpoints = [
     async ({ people }, { name }): Reply<readonly ProjectRow[]> => ok(people.projects(name)),
   ),
 
-  /** `key`: a user's in hexadecimal, or the line of an SSH key. */
+  /** `key` is a user key in hexadecimal or an SSH public key line. */
   endpoint(
     'POST /v1/people/bind',
     {
@@ -119,10 +119,10 @@ export const usersEndpoints = [
       log: ({ user, key }) => ['people', 'bind', user, key.slice(0, 40)],
     },
     json(record({ user, key: text({ bytesMax: 8_192 }) })),
-    async ({ people }, asked): Reply<Done> => people.bind(asked.user, asked.key),
+    async ({ people }, params): Reply<Done> => people.bind(params.user, params.key),
   ),
 
-  /** `cancel`: 1 also cancels the user's open jobs. */
+  /** `cancel` = 1 also cancels the user's open jobs. */
   endpoint(
     'POST /v1/people/forget',
     {
@@ -131,8 +131,8 @@ export const usersEndpoints = [
       log: ({ user, cancel }) => ['people', 'forget', ...(cancel === 1 ? ['--cancel'] : []), user],
     },
     json(record({ user, cancel: optional(integer({ min: 0, max: 1 })) })),
-    async ({ people }, asked): Reply<ForgetResponse> =>
-      people.forget(asked.user, { cancels: asked.cancel === 1 }),
+    async ({ people }, params): Reply<ForgetResponse> =>
+      people.forget(params.user, { cancels: params.cancel === 1 }),
   ),
 
   endpoint(
@@ -144,6 +144,6 @@ export const usersEndpoints = [
       log: () => ['people', 'erase'],
     },
     json(record({ user })),
-    async (node, asked): Reply<Done> => eraseUser(node, asked.user),
+    async (node, params): Reply<Done> => eraseUser(node, params.user),
   ),
 ]

@@ -1,5 +1,5 @@
-// All that a browser needs to check an entry of this log by itself: who has signed it, that it is
-// in the log, and that its addressee has it, too.
+// Collects the proofs with which a browser verifies a ledger entry independently: its signer, its
+// inclusion in this log, and its inclusion in the recipient's log.
 
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
@@ -26,18 +26,20 @@ export async function entryProof(
   const { tables, store, liveLog } = node
   const note = await store.get('ledgerEntries', entryKey(index))
   const parsed = typeof note === 'string' ? parseStatement(note) : undefined
-  if (!parsed?.ok) return refused('not_found', `there is no entry ${index} here`)
+  if (!parsed?.ok) return refused('not_found', `ledger entry ${index} not found`)
   const head = openHead(viewOf(tables))
   const signer = signerOf(tables, parsed.value.statement)
   const own = logOf(tables, head, { site: head.site, epoch: head.epoch })
-  if (!signer || !own) return refused('not_found', `the keys for entry ${index} are not known here`)
+  if (!signer || !own)
+    return refused('not_found', `the keys for entry ${index} are unknown at this site`)
   try {
-    // Not before this node knows that its database is the newest.
+    // Waits until the daemon has confirmed that its database is current.
     const shown = await ownLogFile(liveLog, 'checkpoint')
     const proof = shown && (await liveLog.receipt(index, Buffer.from(shown.bytes).toString()))
-    if (proof === undefined) return refused('not_found', `no signed head has entry ${index} yet`)
+    if (proof === undefined)
+      return refused('not_found', `no signed head includes entry ${index} yet`)
     const there = await receiptOf(node, String(index))
-    const theirs = there.ok ? placeOf(tables, head, there.value) : undefined
+    const theirs = there.ok ? remoteInclusion(tables, head, there.value) : undefined
     return ok({
       note: note as string,
       signer,
@@ -49,7 +51,10 @@ export async function entryProof(
   }
 }
 
-/** Genesis and keys are signed by the root key, all else by the key that counts at its place. */
+/**
+ * Returns the signing key: the root key for genesis and key statements, otherwise the statement key
+ * that was valid at that position.
+ */
 function signerOf(tables: Tables, statement: Statement): NamedKey | undefined {
   const name = signerNameOf(statement)
   if (statement.kind === 'federation') return { name, publicKey: statement.root }
@@ -69,8 +74,11 @@ function logOf(
   return log && { name: log.name, publicKey: Buffer.from(log.publicKey).toString('hex') }
 }
 
-/** A receipt names its log by the epoch that its site was in. */
-function placeOf(
+/**
+ * Builds the proof of inclusion in the recipient's log. The receipt identifies that log by the
+ * site's epoch at the time.
+ */
+function remoteInclusion(
   tables: Tables,
   head: Pick<LedgerHead, 'federation'>,
   { site, siteIndex: index, proof }: { site: string; siteIndex: number; proof: string },

@@ -1,8 +1,8 @@
-// What an operator's request would have this site say, before it is said: the machine works it out,
-// and nothing of it is kept, sent or signed.
+// Previews the statements that an operator's request would issue. The state machine computes them,
+// but nothing is stored, sent or validly signed.
 //
-// Invariant: no text with the site's own signature comes from here. Two statements with one number
-// would prove a lie.
+// Invariant: this module never produces text with the site's real signature, because two statements
+// with the same number would be evidence of equivocation.
 
 import { ok, type Outcome } from '../../../protocol/base/outcome.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
@@ -14,34 +14,40 @@ import type { ApiRefusal } from '../../http/refusal.ts'
 import { refusalOf } from '../../loop/refusals.ts'
 import { entryRow } from '../../views/site/site-view.ts'
 
-const nobodysKey = new Uint8Array(32)
+const dummyKey = new Uint8Array(32)
 
-type Asked =
+type DraftRequest =
   | Pick<EventOf<'operatorRequested'>, 'kind' | 'asked'>
   | Pick<EventOf<'creditRequested'>, 'kind' | 'site' | 'limit'>
 
 export function draftedWord(
   { tables, self }: { readonly tables: Tables; readonly self: Self },
-  asked: Asked,
+  request: DraftRequest,
   at: number,
 ): Outcome<DraftedResponse, ApiRefusal> {
   const { statement } = self.signer
   const unsigned = {
     ...self.signer,
-    statement: { ...statement, key: { publicKey: statement.key.publicKey, secretKey: nobodysKey } },
+    statement: { ...statement, key: { publicKey: statement.key.publicKey, secretKey: dummyKey } },
   }
   const { writes, effects } = step({ ...self, signer: unsigned }, tables, {
-    ...asked,
+    ...request,
     request: 'draft',
     at,
   })
-  const answer = effects.flatMap((effect) => (effect.kind === 'answer' ? [effect.answer] : []))[0]
-  if (answer?.kind !== 'spoken' && answer?.kind !== 'done') {
-    return refusalOf(answer ?? { kind: 'refused', code: 'internal', detail: 'no answer came' })
+  const response = effects.flatMap((effect) => (effect.kind === 'answer' ? [effect.answer] : []))[0]
+  if (response?.kind !== 'spoken' && response?.kind !== 'done') {
+    return refusalOf(
+      response ?? {
+        kind: 'refused',
+        code: 'internal',
+        detail: 'no response from the state machine',
+      },
+    )
   }
   return ok({
-    detail: answer.detail,
-    left: answer.kind === 'spoken' ? answer.left : [],
+    detail: response.detail,
+    left: response.kind === 'spoken' ? response.left : [],
     statements: writes.flatMap(({ table, key, value }) =>
       table === 'ledgerEntries' && typeof value === 'string' ? [entryRow(Number(key), value)] : [],
     ),

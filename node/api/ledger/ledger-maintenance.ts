@@ -1,5 +1,5 @@
-// Serves the local API for the log beside its entries: receipts, digests of local work, private
-// documents, snapshots, pruning, and where a light audit begins.
+// Handles the ledger API requests other than reading entries: receipts, digests of local work,
+// snapshots, pruning, and the starting point of a light audit.
 
 import { toHex } from '../../../protocol/base/crypto.ts'
 import { parseHash, type SiteName } from '../../../protocol/base/ids.ts'
@@ -34,30 +34,30 @@ export async function receiptOf(
     return refused(
       'not_found',
       parseHash(entry)
-        ? `no receipt for statement ${entry.slice(0, 16)} is here; name the index of its entry to ` +
-            'see whether it is wanted'
-        : `there is no entry ${entry} here; see gridnode ledger entries`,
+        ? `no receipt for statement ${entry.slice(0, 16)}; specify the index of its entry to ` +
+            'see whether one is expected'
+        : `ledger entry ${entry} not found; see gridnode ledger entries`,
     )
   }
   const { note, receipt } = named
   const parsed = parseStatement(note)
   if (!parsed.ok || parsed.value.statement.kind === 'federation') {
-    return refused('not_found', `entry ${entry} is no statement to another site`)
+    return refused('not_found', `entry ${entry} is not a statement to another site`)
   }
   const { statement, sid } = parsed.value
-  const kept = receipt ?? ((await store.get('receipts', sid)) as KeptReceipt | undefined)
-  if (!kept) {
+  const stored = receipt ?? ((await store.get('receipts', sid)) as KeptReceipt | undefined)
+  if (!stored) {
     const isOurs = statement.from === self.site && statement.to !== '*'
-    const isWanted = [...(tables.get('receiptsWanted')?.values() ?? [])].some(
+    const isPending = [...(tables.get('receiptsWanted')?.values() ?? [])].some(
       (one) => (one as { readonly sid: string }).sid === sid,
     )
     return refused(
       'not_found',
       !isOurs
-        ? 'receipts are kept of what this site said to another one'
-        : isWanted
-          ? `${statement.to} has not given its receipt yet; it is asked for again`
-          : `a ${statement.kind} moves nothing: no receipt is asked for it`,
+        ? 'receipts exist only for statements from this site to another site'
+        : isPending
+          ? `${statement.to} has not sent its receipt yet; the request will be retried`
+          : `a ${statement.kind} statement moves no credits, so no receipt is requested for it`,
     )
   }
   const { from, to, e, n } = statement
@@ -66,14 +66,14 @@ export async function receiptOf(
     sid,
     index: Number(index),
     kind: statement.kind,
-    site: kept.peer,
-    siteIndex: kept.index,
+    site: stored.peer,
+    siteIndex: stored.index,
     note,
-    proof: kept.proof,
+    proof: stored.proof,
   })
 }
 
-/** By index, or by the sid of a statement whose receipt is here. */
+/** Finds an entry by index, or by the sid of a statement whose receipt is stored here. */
 async function entryNamed(
   store: Pick<Store, 'get'>,
   entry: string,
@@ -97,38 +97,39 @@ async function ownSite(store: Pick<Store, 'get'>): Promise<SiteName | undefined>
 }
 
 export async function digestOf({ store, tables }: Services, day: number): Reply<DigestResponse> {
-  const said = get(tables, 'digests', dayKey(day))
-  if (!said) {
+  const digest = get(tables, 'digests', dayKey(day))
+  if (!digest) {
     const open = get(tables, 'digestDay', dayKey(day))
     return refused(
       'not_found',
       open
-        ? `the day is not over, or not said yet; ${open.frontier.size} local tasks have ended on it`
-        : 'no local task has ended on that day, or its records are no longer kept',
+        ? `the digest of that day has not been published yet; ${open.frontier.size} local ` +
+            'tasks have finished on it so far'
+        : 'no local task finished on that day, or its records have expired',
     )
   }
   const records: string[] = []
   let frontier = emptyFrontier
   const nodes = new Map<string, Uint8Array>()
-  const [first, end] = [digestKey(day, 0), digestKey(day, said.count)]
+  const [first, end] = [digestKey(day, 0), digestKey(day, digest.count)]
   for await (const [, line] of store.range('digestRecords', first, end)) {
     const grown = append(frontier, Buffer.from(String(line)))
     for (const { level, index, hash } of grown.nodes) nodes.set(`${level}/${index}`, hash)
     frontier = grown.frontier
     records.push(String(line))
   }
-  if (toHex(root(frontier)) !== said.root) {
+  if (toHex(root(frontier)) !== digest.root) {
     return refused(
       'conflict',
-      'the records of that day are not what was said: some are no longer kept',
+      'the records of that day do not match the published digest: some are no longer stored',
     )
   }
   const nodeAt = (level: number, index: number): Uint8Array => nodes.get(`${level}/${index}`)!
   return ok({
     day,
-    sid: said.sid,
-    count: said.count,
-    root: said.root,
+    sid: digest.sid,
+    count: digest.count,
+    root: digest.root,
     records: records.map((record, index) => ({
       record,
       proof: inclusionProof(index, records.length, nodeAt).map(toHex),
@@ -136,34 +137,37 @@ export async function digestOf({ store, tables }: Services, day: number): Reply<
   })
 }
 
-function noAnswer(answer: Answer): ApiRefused {
-  return refused('conflict', answer.kind === 'refused' ? answer.detail : 'the node gave no answer')
+function unexpectedResponse(response: Answer): ApiRefused {
+  return refused(
+    'conflict',
+    response.kind === 'refused' ? response.detail : 'unexpected response from the daemon',
+  )
 }
 
 export async function snapshot({ watchers, loop }: Services): Reply<SnapshotResponse> {
-  const answer = await watchers.askToIssue((request) =>
+  const response = await watchers.askToIssue((request) =>
     loop.push({ kind: 'snapshotRequested', request }),
   )
-  if (answer.kind !== 'snapshot') return noAnswer(answer)
-  const { sid, size, state } = answer
+  if (response.kind !== 'snapshot') return unexpectedResponse(response)
+  const { sid, size, state } = response
   return ok({ sid, size, state })
 }
 
 export async function prune(
   parts: Services,
-  constraint: {
+  params: {
     readonly below: number
     readonly mirrors: readonly string[]
     readonly retention_seconds?: number
   },
 ): Reply<PruneResponse> {
-  const { store, snapshots, loop, watchers, retentionSeconds: least } = parts
-  const { below, mirrors, retention_seconds: retentionSeconds = least } = constraint
-  if (retentionSeconds < least) {
+  const { store, snapshots, loop, watchers, retentionSeconds: minSeconds } = parts
+  const { below, mirrors, retention_seconds: retentionSeconds = minSeconds } = params
+  if (retentionSeconds < minSeconds) {
     return refused(
       'conflict',
-      `the config keeps entries for ${least} s (ledger.retention); ask ` +
-        'for no less, or change the config and start the node again',
+      `the configured retention is ${minSeconds} s (ledger.retention); request at least that, or ` +
+        'change the config and restart the daemon',
     )
   }
   try {
@@ -173,11 +177,11 @@ export async function prune(
       retentionMs: retentionSeconds * 1_000,
       nowEpochMs: clock.now(),
     })
-    const answer = await watchers.ask((request) =>
+    const response = await watchers.ask((request) =>
       loop.push({ kind: 'pruneRequested', request, ...prunable }),
     )
-    if (answer.kind === 'done') return ok({ below: Number(answer.detail) })
-    return noAnswer(answer)
+    if (response.kind === 'done') return ok({ below: Number(response.detail) })
+    return unexpectedResponse(response)
   } catch (error) {
     if (error instanceof Problem) return refused('conflict', messageOf(error))
     throw error

@@ -1,6 +1,8 @@
-// Streams the entries of the node's own log, exactly as they were signed, for commands that read
-// all of it. Invariants: it ends at the newest entry of the moment when it was asked for. Memory is
-// that of a page, whatever the size of the log and the speed of the reader.
+// Streams the entries of the local ledger exactly as they were signed, for commands that read all
+// of it.
+//
+// Invariants: the stream ends at the entry that was newest at the time of the request. Memory use
+// is one page, regardless of the ledger's size and the reader's speed.
 
 import { entryKey } from '../../../protocol/rules/ledger/tables.ts'
 import type { LedgerNote } from '../../http/api/ledger.ts'
@@ -8,7 +10,10 @@ import type { Store } from '../../store/level.ts'
 
 const pageEntries = 256
 
-/** Entries `from` ≤ index < `size`; throws when one is missing or the signal fires. */
+/**
+ * Yields the entries with `from` ≤ index < `size`. Throws if one is missing or the signal is
+ * aborted.
+ */
 export async function* ledgerNotes(
   store: Pick<Store, 'range'>,
   { from, size }: { readonly from: number; readonly size: number },
@@ -22,7 +27,7 @@ export async function* ledgerNotes(
       if (typeof note === 'string') page.push({ index: Number(key), note })
     }
     if (page.length < end - first) {
-      throw new Error(`the database lacks an entry of the ledger between ${first} and ${end}`)
+      throw new Error(`a ledger entry between ${first} and ${end} is missing from the database`)
     }
     yield* page
   }

@@ -1,7 +1,7 @@
-// Finds entries of the node's own log: the newest of a kind, with a site or of a hold, and all that
-// belongs to a hold, from its contract to its payment.
+// Searches the local ledger: the newest entries by kind, site or credit hold, and the history of a
+// hold from its contract to its payment.
 //
-// Invariant: one question reads at most `entriesMax` entries in each direction.
+// Invariant: one query reads at most `entriesMax` entries in each direction.
 
 import type { Sid, SiteName } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
@@ -20,27 +20,27 @@ interface Log {
   readonly store: Pick<Store, 'get' | 'range'>
 }
 
-interface Asked {
+interface SearchQuery {
   readonly kind?: StatementKind | undefined
   readonly site?: SiteName | undefined
-  /** How its sid begins: the hold itself, and what names it. */
+  /** Prefix of a hold's sid. Matches the hold and the entries that refer to it. */
   readonly hold?: string | undefined
-  /** Only entries before this one; absent: up to the newest. */
+  /** Exclusive upper limit of the index. By default the search starts at the newest entry. */
   readonly until?: number | undefined
   readonly limit: number
 }
 
-/** The newest first. */
+/** Returns the matching entries, newest first. */
 export async function searchEntries(
   log: Log,
-  { kind, site, hold, until, limit }: Asked,
+  { kind, site, hold, until, limit }: SearchQuery,
 ): Promise<EntriesPage> {
   const size = get(log.tables, 'ledgerHead', 'head')?.frontier.size ?? 0
   const start = Math.min(until ?? size, size)
   const rows: LedgerEntryRow[] = []
   const next = await walkBack(log, start, (index, note) => {
     if (kind !== undefined && !isKind(note, kind)) return false
-    // Parsing takes long, and a site may have few of them.
+    // Parsing is slow and few entries may match, so the raw text is filtered first.
     if (site !== undefined && !note.includes(site)) return false
     if (hold !== undefined && !note.includes(hold) && !isKind(note, 'hold')) return false
     const row = entryRow(index, note)
@@ -51,7 +51,10 @@ export async function searchEntries(
   return { rows, ...(next > firstOf(log) && { next }) }
 }
 
-/** Goes from the entry before `until` to older ones while `isFound` is false; gives the last. */
+/**
+ * Scans backward from the entry before `until` until `isFound` is true. Returns the last index
+ * visited.
+ */
 async function walkBack(
   log: Log,
   until: number,
@@ -84,8 +87,8 @@ async function notesIn(
 }
 
 /**
- * All entries about the hold that entry `index` is about, in order; none if it is about no hold.
- * What is too far away is left out.
+ * Returns, in order, all entries about the same credit hold as entry `index`, or none if it
+ * concerns no hold. Entries beyond the scan limit are omitted.
  */
 export async function holdWalk(log: Log, index: number): Promise<readonly LedgerEntryRow[]> {
   const [[, note] = []] = await notesIn(log, index, index + 1)
@@ -126,7 +129,10 @@ async function entryOf(
   return found
 }
 
-/** The hold, its contract's agreement, and all that names the hold up to its last word. */
+/**
+ * Returns the hold, the acceptance of its contract, and all entries that refer to the hold up to
+ * the final one.
+ */
 async function following(
   log: Log,
   after: number,
@@ -137,7 +143,7 @@ async function following(
   const end = Math.min(size, after + entriesMax)
   for (let at = after; at < end; at += pageEntries) {
     for (const [index, note] of await notesIn(log, at, Math.min(at + pageEntries, end))) {
-      // Parsing takes long, and most entries are about something else.
+      // Parsing is slow and most entries are unrelated, so the raw text is filtered first.
       if (!note.includes(sid) && !note.includes(terms)) continue
       const row = entryRow(index, note)
       const { kind, body } = row

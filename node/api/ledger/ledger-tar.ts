@@ -1,7 +1,7 @@
-// The site's ledger as one archive, with the files that `gridnode ledger export` writes: for an
-// auditor, who has no account on the machine.
+// Streams the site's ledger as a tar archive with the same files as `gridnode ledger export`, for
+// auditors who have no account on the machine.
 //
-// Invariant: the head is signed first, and all that follows is of the log up to that head.
+// Invariant: the head is signed first, and all other files describe the log up to that head.
 
 import { parseCheckpoint } from '../../../protocol/base/checkpoint.ts'
 import { headBounds, parseNote } from '../../../protocol/base/note.ts'
@@ -36,7 +36,7 @@ export async function* ledgerTar({
   ]
   yield* entry('checkpoint', head.bytes)
   for (const path of paths) {
-    // Entries that were dropped here are in an older export.
+    // Pruned entries are available only in an earlier export.
     const file = await liveLog.file(path)
     if (file) yield* entry(path, file.bytes)
   }

@@ -1,4 +1,5 @@
-// Reads one file of a member's log for the local API: from the database, or from the other site.
+// Reads one file of a member's Merkle log for the local API, from the local database or from the
+// other site.
 
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
@@ -18,10 +19,13 @@ export interface SiteLogParts {
   readonly network: Pick<Network, 'fetch'>
 }
 
-/** A full bundle of the largest statements. */
+/** Size of a full bundle of maximum-size statements. */
 const fileBytesMax = tileWidth * (2 + limits.statementBytes)
 
-/** The reason in the API for each failure; `conflict` when the other site has refused. */
+/**
+ * API reason for each error code. Other errors, such as a rejection by the other site, map to
+ * `conflict`.
+ */
 const reasons: Readonly<Record<string, ApiReason>> = {
   'unknown-site': 'not_found',
   busy: 'busy',
@@ -32,31 +36,34 @@ const reasons: Readonly<Record<string, ApiReason>> = {
   timeout: 'peer_down',
 }
 
-/** Longer than a node that has started keeps its head to itself [DELIVER-8]. */
+/** Exceeds the time for which the daemon withholds its head after startup [DELIVER-8]. */
 const earlyMsMax = 30_000
-const askAgainMs = 250
+const retryMs = 250
 
-/** Waits for the head of a node that has just started: a browser asks for a download only once. */
+/**
+ * Reads a file of the local log. Just after startup it waits for the head, because a browser does
+ * not retry a download.
+ */
 export async function ownLogFile(
   liveLog: Pick<LiveLog, 'file'>,
   path: string,
 ): Promise<LogFile | undefined> {
-  for (let left = earlyMsMax / askAgainMs; ; left--) {
+  for (let left = earlyMsMax / retryMs; ; left--) {
     try {
       return await liveLog.file(path)
     } catch (error) {
       if (codeOf(error) !== 'EARLY' || left === 0) throw error
     }
-    await clock.sleep(askAgainMs)
+    await clock.sleep(retryMs)
   }
 }
 
-/** `path` as tlog-tiles names files: `checkpoint`, `tile/…` or `tile/entries/…`. */
+/** `path` is a tlog-tiles file name: `checkpoint`, `tile/…` or `tile/entries/…`. */
 export async function siteLogFile(
   { self, liveLog, network }: SiteLogParts,
-  asked: { readonly site: SiteName; readonly path: string; readonly signal: AbortSignal },
+  params: { readonly site: SiteName; readonly path: string; readonly signal: AbortSignal },
 ): Reply<FileStream> {
-  const { site, path, signal } = asked
+  const { site, path, signal } = params
   try {
     const bytes =
       site === self.site
@@ -68,6 +75,9 @@ export async function siteLogFile(
     return ok(wholeFile(bytes))
   } catch (error) {
     if (signal.aborted) throw error
-    return refused(reasons[codeOf(error)] ?? 'conflict', `the log of ${site}: ${messageOf(error)}`)
+    return refused(
+      reasons[codeOf(error)] ?? 'conflict',
+      `cannot read the log of ${site}: ${messageOf(error)}`,
+    )
   }
 }

@@ -1,8 +1,8 @@
-// Finds the charges that the ledger has and the monthly usage sums lack, because a version that
-// kept no such sums accepted them. With these, reports equal invoices in every month.
+// Finds charges that are in the ledger but missing from the monthly usage sums, because a version
+// without those sums accepted them. Adding them makes reports equal invoices in every month.
 //
-// Invariant: the ledger and the sums grow in the same step, so their difference is constant and is
-// computed once for each process.
+// Invariant: the ledger and the sums are updated in the same step, so their difference is constant
+// and is computed once per process.
 
 import { openHistory } from '../../../protocol/accounting/history.ts'
 import type { MonthOfUsage } from '../../../protocol/accounting/report.ts'
@@ -17,7 +17,7 @@ type Parts = Pick<Services, 'tables' | 'store'> & { readonly self: { readonly si
 
 const computed = new WeakMap<object, Promise<readonly MonthOfUsage[]>>()
 
-/** The records have an amount, and neither a user nor tasks. */
+/** The returned records have an amount, but no user and no tasks. */
 export function uncountedCharges(parts: Parts): Promise<readonly MonthOfUsage[]> {
   const charges =
     computed.get(parts.store) ??
