@@ -1,12 +1,12 @@
-// Authenticates the requests of a listener. This file has the gate of the Unix sockets; that of the
-// web console is in node/console/.
+// Defines how a listener authenticates requests, and implements it for the Unix sockets. The web
+// console's implementation is in node/console/.
 
 import type { IncomingMessage } from 'node:http'
 import { ok, type Outcome } from '../../protocol/base/outcome.ts'
 import type { Caller } from './caller.ts'
 import type { ApiRefusal } from './refusal.ts'
 
-/** A file of the page, as it is sent. */
+/** A static file of the console, ready to send. */
 export interface PageFile {
   readonly status: number
   readonly headers: Readonly<Record<string, string>>

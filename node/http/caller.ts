@@ -59,7 +59,7 @@ export interface Access<Socket = SocketAccess, Browser = BrowserAccess> {
   readonly browser: Browser
 }
 
-/** The kinds of caller that can reach the handler of an endpoint with this access. */
+/** The kinds of caller that can reach the handler of an endpoint with this access rule. */
 export type AllowedCaller<Socket, Browser> = Exclude<
   Caller,
   | (Socket extends 'none' ? SocketCaller : never)
@@ -135,7 +135,10 @@ export function sessionOf(caller: Caller): Viewer | undefined {
   }
 }
 
-/** Ends a switch whose function may return undefined, where a missing case would compile. */
+/**
+ * Makes a switch exhaustive in a function that may return undefined, where a missing case would
+ * otherwise compile.
+ */
 export function unhandled(caller: never): never {
   throw new Error(`unhandled kind of caller: ${(caller as Caller).via}`)
 }

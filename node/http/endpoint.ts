@@ -1,8 +1,8 @@
-// Defines an endpoint of the local API: route, access, parameters and handler in one table entry.
-// The entries are in node/api/endpoints/.
+// Defines an endpoint of the local API: route, access rule, parameters and handler in one table
+// entry. The entries are in node/api/endpoints/.
 //
-// An answer is sent as JSON, with three exceptions. An async iterable is sent as lines of JSON, a
-// `FileStream` as bytes, and undefined as an empty answer.
+// A response is sent as JSON, with three exceptions: an async iterable is sent as JSON lines, a
+// `FileStream` as bytes, and undefined as an empty response.
 
 import { parseHash, parseSiteName, type Hash, type SiteName } from '../../protocol/base/ids.ts'
 import { ok, type Outcome } from '../../protocol/base/outcome.ts'
@@ -13,7 +13,7 @@ import { refused, type ApiRefusal, type Reply } from './refusal.ts'
 export interface FileStream {
   /** The exact size of the stream; undefined if it is not known yet. */
   readonly sizeBytes: number | undefined
-  /** `application/octet-stream` when left out. */
+  /** Defaults to `application/octet-stream`. */
   readonly type?: 'application/json'
   readonly bytes: AsyncIterable<Uint8Array>
   /** Present if a download can be resumed. `version` changes with the content. */
@@ -31,9 +31,9 @@ async function* onePiece(bytes: Uint8Array): AsyncIterable<Uint8Array> {
   yield bytes
 }
 
-/** A request whose body is whole and within its bound. */
+/** A request whose body has been read completely and is within its size limit. */
 export interface Request {
-  /** The text in the path's variable place; '' if it has no such place. */
+  /** The value of the path parameter; '' if the route has none. */
   readonly place: string
   readonly query: URLSearchParams
   readonly body: Uint8Array
@@ -41,87 +41,87 @@ export interface Request {
 
 /** The last argument of a handler. */
 export type Call<Allowed extends Caller = Caller> = Allowed & {
-  /** Fires when the client disconnects or the server stops. A stream then ends immediately. */
+  /** Aborted when the client disconnects or the server stops. A stream then ends immediately. */
   readonly signal: AbortSignal
 }
 
 /** Returns the arguments of the equivalent command, which the admin log records. */
 type AdminLogArgs<Params> = (params: Params, response: unknown) => readonly unknown[]
 
-/** Requires `log` of every endpoint by which the administrator changes something. */
+/** Requires `log` on every endpoint through which the administrator changes something. */
 type LogRequired<Route, Socket> = Route extends `GET ${string}`
   ? unknown
   : Socket extends 'admin'
     ? { log: unknown }
     : unknown
 
-/** `Node` is the type that handlers get. */
+/** `Node` is the type of the services passed to handlers. */
 export interface Endpoint<Node> {
   readonly method: string
   readonly path: string
   readonly access: Access
   /** Present if successful requests are recorded in the admin log. */
   readonly log: AdminLogArgs<object> | undefined
-  /** Names of query parameters; others are refused. */
+  /** Names of the accepted query parameters. Others are rejected. */
   readonly parameters: readonly string[]
   /** Keys of a JSON body, for the reference. */
   readonly bodyKeys: readonly string[]
   readonly bodyBytesMax: number
-  /** Checks the form of a request. Its value is for `answer`. */
+  /** Parses and validates a request. The result is the `params` of `handle`. */
   read(request: Request): Outcome<object, ApiRefusal>
   /** Runs the handler. The caller must have passed `authorize`. */
-  answer(node: Node, asked: object, caller: Call): Reply<unknown>
+  answer(node: Node, params: object, caller: Call): Reply<unknown>
 }
 
-/** Types of the variable place of a path, by its name. */
-interface Places {
+/** Types of the path parameters, by name. */
+interface PathParams {
   /** The id of a job, or a prefix of one. */
   readonly id: string
   readonly hash: Hash
   readonly site: SiteName
 }
 
-type PlaceOf<Route extends string> = {
+type PathParamsOf<Route extends string> = {
   readonly [
-    Name in keyof Places as Route extends `${string}/:${Name}${string}` ? Name : never
-  ]: Places[Name]
+    Name in keyof PathParams as Route extends `${string}/:${Name}${string}` ? Name : never
+  ]: PathParams[Name]
 }
 
-const places: {
-  readonly [Name in keyof Places]: readonly [
+const pathParsers: {
+  readonly [Name in keyof PathParams]: readonly [
     expected: string,
-    parse: (word: string) => Places[Name] | undefined,
+    parse: (text: string) => PathParams[Name] | undefined,
   ]
 } = {
   id: [
-    "a job's id, 4 to 12 of 0-9 and a-f",
-    (word) => (/^[0-9a-f]{4,12}$/.test(word) ? word : undefined),
+    'a job id of 4 to 12 hexadecimal digits',
+    (text) => (/^[0-9a-f]{4,12}$/.test(text) ? text : undefined),
   ],
-  hash: ['a hash, 64 of 0-9 and a-f', parseHash],
-  site: ['the name of a site', parseSiteName],
+  hash: ['a hash of 64 hexadecimal digits', parseHash],
+  site: ['a site name', parseSiteName],
 }
 
-/** Returns the function that makes the entries of a table. */
+/** Returns the function that creates the entries of an endpoint table. */
 export function endpointsFor<Node>() {
   return <
     const Route extends `${'GET' | 'POST' | 'PUT'} /v1/${string}`,
     Socket extends SocketAccess,
     Browser extends BrowserAccess,
-    Asked extends object,
+    Params extends object,
   >(
     route: Route,
     {
       socket,
       browser,
       log,
-    }: Access<Socket, Browser> & { readonly log?: AdminLogArgs<Asked> } & LogRequired<
+    }: Access<Socket, Browser> & { readonly log?: AdminLogArgs<Params> } & LogRequired<
         Route,
         Socket
       >,
-    question: ParamsParser<Asked>,
-    answer: (
+    parser: ParamsParser<Params>,
+    handler: (
       node: Node,
-      asked: Asked & PlaceOf<Route>,
+      params: Params & PathParamsOf<Route>,
       caller: Call<AllowedCaller<Socket, Browser>>,
     ) => Reply<unknown>,
   ): Endpoint<Node> => {
@@ -130,31 +130,31 @@ export function endpointsFor<Node>() {
       method,
       path,
       access: { socket, browser },
-      log: log && ((params, response) => log(params as Asked, response)),
-      parameters: question.parameters,
-      bodyKeys: question.bodyKeys ?? [],
-      bodyBytesMax: question.bodyBytesMax,
-      read({ place, query, body }) {
-        const named = readPlace(path, place)
+      log: log && ((params, response) => log(params as Params, response)),
+      parameters: parser.parameters,
+      bodyKeys: parser.bodyKeys ?? [],
+      bodyBytesMax: parser.bodyBytesMax,
+      read({ place: pathParam, query, body }) {
+        const named = readPathParam(path, pathParam)
         if (!named.ok) return named
-        const asked = question.read(query, body)
-        return asked.ok ? ok({ ...asked.value, ...named.value }) : asked
+        const parsed = parser.read(query, body)
+        return parsed.ok ? ok({ ...parsed.value, ...named.value }) : parsed
       },
-      answer: async (node, asked, caller) =>
-        answer(
+      answer: async (node, params, caller) =>
+        handler(
           node,
-          asked as Asked & PlaceOf<Route>,
+          params as Params & PathParamsOf<Route>,
           caller as Call<AllowedCaller<Socket, Browser>>,
         ),
     }
   }
 }
 
-function readPlace(path: string, word: string): Outcome<object, ApiRefusal> {
-  const name = /:(\w+)/.exec(path)?.[1] as keyof Places | undefined
+function readPathParam(path: string, text: string): Outcome<object, ApiRefusal> {
+  const name = /:(\w+)/.exec(path)?.[1] as keyof PathParams | undefined
   if (name === undefined) return ok({})
-  const [expected, parse] = places[name]
-  const value = parse(word)
+  const [expected, parse] = pathParsers[name]
+  const value = parse(text)
   if (value !== undefined) return ok({ [name]: value })
-  return refused('malformed', `expected ${expected}, got ${JSON.stringify(word.slice(0, 64))}`)
+  return refused('malformed', `expected ${expected}, got ${JSON.stringify(text.slice(0, 64))}`)
 }

@@ -1,9 +1,9 @@
-// Reads the body of a request, and writes its answer or refusal.
+// Reads request bodies and writes responses and error responses.
 //
-// Invariants: a body is never longer than its bound, and all bodies together have one budget. A
-// stream is written as fast as the client reads, and its source ends when the client has gone. If
-// the source fails, the connection is cut without a proper end. So a client cannot take half an
-// answer for a whole one.
+// Invariants: a body never exceeds its limit, and all bodies share one memory budget. A stream is
+// written only as fast as the client reads, and its source is closed when the client disconnects.
+// If the source fails, the connection is closed without a proper ending, so a client cannot mistake
+// a partial response for a complete one.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
@@ -13,7 +13,7 @@ import type { FileStream } from './endpoint.ts'
 import { firstBytes, selectRange } from './range.ts'
 import { apiStatus, type ApiReason, type ApiRefusal } from './refusal.ts'
 
-/** Bytes of bodies that are being read now. */
+/** Bytes still available for the bodies that are being read. */
 export interface BodyBudget {
   bytesLeft: number
 }
@@ -23,7 +23,10 @@ function errorText(refusal: ApiRefusal): string {
   return `${JSON.stringify(error)}\n`
 }
 
-/** Refuses with `too_large`, or with `busy` if the budget is used up. @throws if the client goes */
+/**
+ * Reads a body. Returns `too_large`, or `busy` if the budget is exhausted. @throws if the client
+ * disconnects
+ */
 export async function readBody(
   request: IncomingMessage,
   bytesMax: number,
@@ -38,7 +41,7 @@ export async function readBody(
       const piece = chunk as Buffer
       if (bytes + piece.length > bytesMax) return tooLarge(bytesMax, 'more')
       if (piece.length > budget.bytesLeft) {
-        return refuse({ reason: 'busy', detail: 'too many requests are being read; try again' })
+        return refuse({ reason: 'busy', detail: 'too many requests are in progress; try again' })
       }
       budget.bytesLeft -= piece.length
       bytes += piece.length
@@ -50,11 +53,11 @@ export async function readBody(
   }
 }
 
-function tooLarge(bytesMax: number, came: string): Outcome<never, ApiRefusal> {
+function tooLarge(bytesMax: number, actual: string): Outcome<never, ApiRefusal> {
   const detail =
     bytesMax === 0
-      ? 'expected no body with this request'
-      : `expected a body of at most ${bytesMax} bytes, got ${came}`
+      ? 'this request does not accept a body'
+      : `expected a body of at most ${bytesMax} bytes, got ${actual}`
   return refuse({ reason: 'too_large', detail })
 }
 
@@ -68,46 +71,46 @@ export function writeRefusal(response: ServerResponse, refusal: ApiRefusal): voi
 }
 
 export interface WriteOptions {
-  /** Fires when the client has gone or the server stops. */
+  /** Aborted when the client disconnects or the server stops. */
   readonly signal: AbortSignal
-  /** How long the client may read nothing while there is data. */
+  /** Maximum time for which the client may read nothing while data is pending. */
   readonly stallMs: number
 }
 
-export function isStream(answer: unknown): boolean {
-  return isIterable(answer) || isFile(answer)
+export function isStream(result: unknown): boolean {
+  return isIterable(result) || isFile(result)
 }
 
-function isIterable(answer: unknown): answer is AsyncIterable<unknown> {
-  return typeof answer === 'object' && answer !== null && Symbol.asyncIterator in answer
+function isIterable(result: unknown): result is AsyncIterable<unknown> {
+  return typeof result === 'object' && result !== null && Symbol.asyncIterator in result
 }
 
-function isFile(answer: unknown): answer is FileStream {
+function isFile(result: unknown): result is FileStream {
   return (
-    typeof answer === 'object' && answer !== null && 'bytes' in answer && isIterable(answer.bytes)
+    typeof result === 'object' && result !== null && 'bytes' in result && isIterable(result.bytes)
   )
 }
 
 /**
- * The form depends on the kind of answer (endpoint.ts).
+ * Writes a response in the format that its type requires (endpoint.ts).
  *
- * @throws what the source threw, or the reason of `signal`; the response is then destroyed.
+ * @throws the source's error or the reason of `signal`; the response is then destroyed.
  */
 export async function writeAnswer(
   response: ServerResponse,
-  answer: unknown,
+  result: unknown,
   options: WriteOptions,
 ): Promise<void> {
-  if (answer === undefined) {
+  if (result === undefined) {
     response.writeHead(204).end()
-  } else if (isIterable(answer)) {
+  } else if (isIterable(result)) {
     const line = (item: unknown): Uint8Array => Buffer.from(`${JSON.stringify(item)}\n`)
     response.writeHead(200, { 'content-type': 'application/x-ndjson' })
-    await pour(response, answer, line, options)
-  } else if (isFile(answer)) {
-    await writeFile(response, answer, options)
+    await writeStream(response, result, line, options)
+  } else if (isFile(result)) {
+    await writeFile(response, result, options)
   } else {
-    const body = Buffer.from(`${JSON.stringify(answer)}\n`)
+    const body = Buffer.from(`${JSON.stringify(result)}\n`)
     response.writeHead(200, { 'content-type': 'application/json', 'content-length': body.length })
     response.end(body)
   }
@@ -118,7 +121,7 @@ async function writeFile(
   { sizeBytes, type, bytes, resumable }: FileStream,
   options: WriteOptions,
 ): Promise<void> {
-  // The connection is cut if there are fewer or more bytes than stated.
+  // The connection is closed if the number of bytes differs from the declared length.
   response.strictContentLength = true
   response.setHeader('content-type', type ?? 'application/octet-stream')
   if (resumable && sizeBytes !== undefined) {
@@ -135,20 +138,25 @@ async function writeFile(
         'content-length': end - start,
         'content-range': `bytes ${start}-${end - 1}/${sizeBytes}`,
       })
-      return pour(response, firstBytes(resumable.from(start), end - start), (one) => one, options)
+      return writeStream(
+        response,
+        firstBytes(resumable.from(start), end - start),
+        (one) => one,
+        options,
+      )
     }
   }
   response.writeHead(200, sizeBytes === undefined ? {} : { 'content-length': sizeBytes })
-  return pour(response, bytes, (one) => one, options)
+  return writeStream(response, bytes, (one) => one, options)
 }
 
-async function pour<Item>(
+async function writeStream<Item>(
   response: ServerResponse,
   items: AsyncIterable<Item>,
   encode: (item: Item) => Uint8Array,
   { signal, stallMs }: WriteOptions,
 ): Promise<void> {
-  // The client gets the status before the first byte is there.
+  // Send the status before the first byte is available.
   response.flushHeaders()
   const source = items[Symbol.asyncIterator]()
   const waiting = interruptible(signal)
@@ -158,12 +166,12 @@ async function pour<Item>(
       if (next.done) break
       if (!response.write(encode(next.value))) await waiting.until(drained(response, stallMs))
     }
-    // A source that the signal has ended is not complete.
+    // A source that was ended by the signal is incomplete.
     signal.throwIfAborted()
     response.end()
   } catch (error) {
     if (signal.aborted || error instanceof StalledReader) response.destroy()
-    else breakOff(response)
+    else abortResponse(response)
     // Not awaited, because the source may hang.
     const ended = source.return?.()
     if (ended) void Promise.resolve(ended).catch(() => {})
@@ -173,14 +181,17 @@ async function pour<Item>(
   }
 }
 
-/** Sends what was written, without the mark of a proper end. */
-function breakOff(response: ServerResponse): void {
-  // Node keeps the last writes in the response until the next tick.
+/** Flushes the data written so far and closes the connection without ending the response. */
+function abortResponse(response: ServerResponse): void {
+  // Node.js buffers the last writes in the response until the next tick.
   if (response.writableCorked > 0) response.uncork()
   response.socket?.destroySoon()
 }
 
-/** Waits that the signal ends. All share one listener, so a long stream does not collect them. */
+/**
+ * Makes promises abortable by the signal. They share one listener, so a long stream does not
+ * accumulate listeners.
+ */
 function interruptible(signal: AbortSignal): {
   until<T>(promise: Promise<T>): Promise<T>
   close(): void
@@ -199,33 +210,33 @@ function interruptible(signal: AbortSignal): {
   }
 }
 
-/** Resolves when there is room again, or when the response is closed. */
+/** Resolves when the write buffer has drained or the response is closed. */
 function drained(response: ServerResponse, stallMs: number): Promise<void> {
   return new Promise((resolve, reject) => {
     const timer = clock.after(stallMs, () => {
       release()
       reject(new StalledReader(stallMs))
     })
-    const go = (): void => {
+    const onDrain = (): void => {
       release()
       resolve()
     }
     const release = (): void => {
       timer.stop()
-      response.off('drain', go).off('close', go)
+      response.off('drain', onDrain).off('close', onDrain)
     }
-    response.once('drain', go).once('close', go)
+    response.once('drain', onDrain).once('close', onDrain)
   })
 }
 
 export class StalledReader extends Error {
   override readonly name = 'StalledReader'
   constructor(stallMs: number) {
-    super(`the reader took nothing for ${stallMs} ms`)
+    super(`the client read nothing for ${stallMs} ms`)
   }
 }
 
-/** The whole text of a response, for a bare socket. */
+/** Formats a complete HTTP error response for a raw socket. */
 export function rawRefusal(reason: ApiReason, detail: string): string {
   const body = errorText({ reason, detail })
   return (

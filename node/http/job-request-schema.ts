@@ -1,10 +1,10 @@
-// Shape of the body of `POST /v1/ask` (api/requests.ts).
+// Schema of the body of `POST /v1/ask` (api/requests.ts).
 
 import { limits } from '../../protocol/base/limits.ts'
 import { integer, literal, oneOf, optional, record, text } from '../../protocol/base/shape.ts'
 import { requestBytesMax } from '../../protocol/rules/jobs/request.ts'
 
-/** Jobs in one list. */
+/** Maximum number of jobs in one list. */
 export const listMax = 200
 
 export const argsShape = record({

@@ -1,7 +1,8 @@
-// Serves monitoring programs on a port of their own: /metrics, /healthz and /readyz.
+// Serves /metrics, /healthz and /readyz for monitoring systems on a separate port.
 //
-// Invariants: only GET and HEAD are answered. The number of connections and the time of a request
-// are bounded. If there is a token, it is required. No request causes a question to the scheduler.
+// Invariants: only GET and HEAD are accepted. The number of connections and the duration of a
+// request are bounded. If a token is configured, it is required. No request causes a scheduler
+// query.
 
 import { once } from 'node:events'
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
@@ -14,9 +15,12 @@ import { http } from '../system/http.ts'
 import type { Logger } from '../system/logger.ts'
 
 export interface MonitorOptions {
-  /** Port 0 takes a free one. */
+  /** Port 0 selects a free port. */
   readonly listen: { readonly host: string; readonly port: number }
-  /** Called for each request. Undefined: no token is required; '': all requests are refused. */
+  /**
+   * Called for each request. With undefined no token is required; with '' all requests are
+   * rejected.
+   */
   token(): string | undefined
   metrics(accept: string): Promise<{ readonly type: string; readonly text: string }>
   isAlive(): boolean
@@ -32,7 +36,7 @@ export interface Monitor {
   stop(): Promise<void>
 }
 
-interface Answer {
+interface MonitorResponse {
   readonly status: number
   readonly text: string
   readonly type?: string
@@ -56,17 +60,17 @@ export async function startMonitor(options: MonitorOptions): Promise<Monitor> {
   server.maxConnections = connectionsMax
   server.on('request', (request, response) => {
     counters.add('api_requests')
-    void answerTo(options, request)
-      .catch((error: unknown): Answer => {
-        logger.error('the metrics cannot be made', { error })
+    void handleRequest(options, request)
+      .catch((error: unknown): MonitorResponse => {
+        logger.error('cannot compute metrics', { error })
         counters.add('api_refused_internal')
         return { status: 500, text: 'failed' }
       })
-      .then((answer) => {
-        if (answer.status !== 200 && answer.status !== 500) {
-          counters.add(`api_refused_${answer.status}`)
+      .then((result) => {
+        if (result.status !== 200 && result.status !== 500) {
+          counters.add(`api_refused_${result.status}`)
         }
-        send(request, response, answer)
+        send(request, response, result)
       })
   })
   try {
@@ -75,12 +79,12 @@ export async function startMonitor(options: MonitorOptions): Promise<Monitor> {
   } catch (cause) {
     throw new Problem(
       'system',
-      `cannot serve metrics on ${listen.host} port ${listen.port}: ` +
-        `${messageOf(cause)}; choose another address for metrics.listen, or leave it out`,
+      `cannot serve metrics on ${listen.host} port ${listen.port}: ${messageOf(cause)}; choose ` +
+        'another address for metrics.listen, or remove it',
       cause,
     )
   }
-  server.on('error', (error) => logger.error('the metrics cannot be served', { error }))
+  server.on('error', (error) => logger.error('cannot serve metrics', { error }))
   let stopped: Promise<void> | undefined
   return {
     port: (server.address() as AddressInfo).port,
@@ -89,12 +93,15 @@ export async function startMonitor(options: MonitorOptions): Promise<Monitor> {
   }
 }
 
-async function answerTo(options: MonitorOptions, request: IncomingMessage): Promise<Answer> {
+async function handleRequest(
+  options: MonitorOptions,
+  request: IncomingMessage,
+): Promise<MonitorResponse> {
   const { method, headers } = request
   if (method !== 'GET' && method !== 'HEAD') return { status: 405, text: 'expected GET or HEAD' }
   const token = options.token()
   if (token !== undefined && !isToken(headers.authorization ?? '', token)) {
-    return { status: 401, text: 'expected the token of metrics.token_file' }
+    return { status: 401, text: 'expected the bearer token from metrics.token_file' }
   }
   const [path = ''] = (request.url ?? '').split('?', 1)
   switch (path) {
@@ -103,26 +110,26 @@ async function answerTo(options: MonitorOptions, request: IncomingMessage): Prom
       return { status: 200, type, text }
     }
     case '/healthz':
-      return yesOrNo(options.isAlive(), 'alive', 'stuck')
+      return probeResponse(options.isAlive(), 'alive', 'stuck')
     case '/readyz':
-      return yesOrNo(options.isReady(), 'ready', 'stopping')
+      return probeResponse(options.isReady(), 'ready', 'stopping')
     default:
       return { status: 404, text: 'expected /metrics, /healthz or /readyz' }
   }
 }
 
-/** One word without details, because anybody may read it. */
-function yesOrNo(isSo: boolean, yes: string, no: string): Answer {
-  return isSo ? { status: 200, text: yes } : { status: 503, text: no }
+/** Responds with one word and no details, because the endpoint may be public. */
+function probeResponse(isPassing: boolean, yes: string, no: string): MonitorResponse {
+  return isPassing ? { status: 200, text: yes } : { status: 503, text: no }
 }
 
 function isToken(authorization: string, token: string): boolean {
-  // Hashes are compared, so that the time of the comparison reveals nothing.
+  // Comparing hashes prevents timing attacks.
   return token !== '' && sha256Hex(authorization) === sha256Hex(`Bearer ${token}`)
 }
 
-function send(request: IncomingMessage, response: ServerResponse, answer: Answer): void {
-  const { status, type = 'text/plain; charset=utf-8', text } = answer
+function send(request: IncomingMessage, response: ServerResponse, result: MonitorResponse): void {
+  const { status, type = 'text/plain; charset=utf-8', text } = result
   const body = Buffer.from(type.startsWith('text/plain; charset') ? `${text}\n` : text)
   response.on('error', () => {})
   response.writeHead(status, {

@@ -1,40 +1,40 @@
-// Reads the question of a request to the local API, from its query parameters or its body. Input
-// that does not fit is refused as `malformed`, with what was expected.
+// Parses the parameters of a local API request from its query string or body. Invalid input is
+// rejected as `malformed`, with a message that states what was expected.
 
 import { limits } from '../../protocol/base/limits.ts'
 import { ok, type Outcome } from '../../protocol/base/outcome.ts'
 import { shaped, type Shape } from '../../protocol/base/shape.ts'
 import { refused, type ApiRefusal } from './refusal.ts'
 
-export interface ParamsParser<Asked extends object> {
+export interface ParamsParser<Parsed extends object> {
   readonly parameters: readonly string[]
   /** Keys of a JSON body, for the reference. */
   readonly bodyKeys?: readonly string[]
   readonly bodyBytesMax: number
-  read(query: URLSearchParams, body: Uint8Array): Outcome<Asked, ApiRefusal>
+  read(query: URLSearchParams, body: Uint8Array): Outcome<Parsed, ApiRefusal>
 }
 
-/** Reads one parameter; undefined when it is absent. */
-type Parameter<T> = (came: string | undefined, name: string) => Outcome<T, ApiRefusal>
+/** Parses one parameter. The input is undefined if the parameter is absent. */
+type Parameter<T> = (input: string | undefined, name: string) => Outcome<T, ApiRefusal>
 
-type Asked<Parameters> = {
+type Parsed<Parameters> = {
   readonly [Name in keyof Parameters]: Parameters[Name] extends Parameter<infer T> ? T : never
 }
 
 export function query<const Parameters extends Readonly<Record<string, Parameter<unknown>>>>(
   parameters: Parameters,
-): ParamsParser<Asked<Parameters>> {
+): ParamsParser<Parsed<Parameters>> {
   return {
     parameters: Object.keys(parameters),
     bodyBytesMax: 0,
-    read(came) {
-      const asked: Record<string, unknown> = {}
+    read(input) {
+      const params: Record<string, unknown> = {}
       for (const [name, parameter] of Object.entries(parameters)) {
-        const read = parameter(came.get(name) ?? undefined, name)
+        const read = parameter(input.get(name) ?? undefined, name)
         if (!read.ok) return read
-        asked[name] = read.value
+        params[name] = read.value
       }
-      return ok(asked as Asked<Parameters>)
+      return ok(params as Parsed<Parameters>)
     },
   }
 }
@@ -65,7 +65,7 @@ export function json<T extends object>(
   }
 }
 
-/** A signed text. */
+/** A body that is a signed note. */
 export function note(bodyBytesMax: number): ParamsParser<{ readonly note: string }> {
   return {
     parameters: [],
@@ -85,52 +85,55 @@ function readText(body: Uint8Array): Outcome<string, ApiRefusal> {
   try {
     return ok(new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(body))
   } catch {
-    return refused('malformed', 'expected UTF-8 text, got other bytes')
+    return refused('malformed', 'the body is not valid UTF-8')
   }
 }
 
-/** Any text; undefined when it is absent. */
+/** Any string, or undefined if absent. */
 export const stringParam: Parameter<string | undefined> = ok
 
-/** A required parameter. `expected` follows its name in the refusal. */
+/** A required parameter. `expected` follows its name in the error message. */
 export function required<T>(
   expected: string,
-  parse: (came: string) => T | undefined,
+  parse: (input: string) => T | undefined,
 ): Parameter<T> {
-  return (came, name) => {
-    const value = came === undefined ? undefined : parse(came)
+  return (input, name) => {
+    const value = input === undefined ? undefined : parse(input)
     return value === undefined ? refused('malformed', `expected ?${name}= ${expected}`) : ok(value)
   }
 }
 
 export function optional<T>(
   expected: string,
-  parse: (came: string) => T | undefined,
+  parse: (input: string) => T | undefined,
 ): Parameter<T | undefined> {
   const read = required(expected, parse)
-  return (came, name) => (came === undefined ? ok(came) : read(came, name))
+  return (input, name) => (input === undefined ? ok(input) : read(input, name))
 }
 
-/** A text that is not empty and has at most so many bytes. */
-export function atMost(bytesMax: number): (came: string) => string | undefined {
-  return (came) => (came !== '' && Buffer.byteLength(came) <= bytesMax ? came : undefined)
+/** Accepts a non-empty string of at most `bytesMax` bytes. */
+export function atMost(bytesMax: number): (input: string) => string | undefined {
+  return (input) => (input !== '' && Buffer.byteLength(input) <= bytesMax ? input : undefined)
 }
 
-/** One of `known`, or `otherwise` when it is absent. */
-export function oneOf<const Word extends string, Otherwise extends Word | undefined>(
-  known: readonly Word[],
+/** One of `known`, or `otherwise` if absent. */
+export function oneOf<const Value extends string, Otherwise extends Value | undefined>(
+  known: readonly Value[],
   otherwise: Otherwise,
-): Parameter<Word | Otherwise> {
-  return (came, name) => {
-    if (came === undefined) return ok(otherwise)
-    const found = known.find((word) => word === came)
+): Parameter<Value | Otherwise> {
+  return (input, name) => {
+    if (input === undefined) return ok(otherwise)
+    const found = known.find((candidate) => candidate === input)
     if (found !== undefined) return ok(found)
-    return refused('malformed', `expected ${name} to be ${known.join(' or ')}, got ${quoted(came)}`)
+    return refused(
+      'malformed',
+      `expected ${name} to be ${known.join(' or ')}, got ${quoted(input)}`,
+    )
   }
 }
 
-export const booleanParam: Parameter<boolean> = (came, name) => {
-  const read = oneOf(['0', '1'], '0')(came, name)
+export const booleanParam: Parameter<boolean> = (input, name) => {
+  const read = oneOf(['0', '1'], '0')(input, name)
   return read.ok ? ok(read.value === '1') : read
 }
 
@@ -139,12 +142,12 @@ export function count<Otherwise extends number | undefined>(range: {
   readonly max: number
   readonly otherwise: Otherwise
 }): Parameter<number | Otherwise> {
-  return (came, name) => {
-    if (came === undefined) return ok(range.otherwise)
-    const value = /^(0|[1-9][0-9]{0,15})$/.test(came) ? Number(came) : -1
+  return (input, name) => {
+    if (input === undefined) return ok(range.otherwise)
+    const value = /^(0|[1-9][0-9]{0,15})$/.test(input) ? Number(input) : -1
     if (value >= range.min && value <= range.max) return ok(value)
-    const expected = `a whole number from ${range.min} to ${range.max}`
-    return refused('malformed', `expected ${name} to be ${expected}, got ${quoted(came)}`)
+    const expected = `an integer from ${range.min} to ${range.max}`
+    return refused('malformed', `expected ${name} to be ${expected}, got ${quoted(input)}`)
   }
 }
 

@@ -1,5 +1,5 @@
-// Reads the Range header of a download, as RFC 9110, section 14, defines it. A request for several
-// ranges gets the whole file, which the RFC allows.
+// Parses the Range header of a download according to RFC 9110, section 14. A request for multiple
+// ranges gets the entire file, which the RFC allows.
 
 import type { IncomingHttpHeaders } from 'node:http'
 
@@ -8,7 +8,7 @@ export type Selection =
   /** `end` is exclusive. */
   | { readonly status: 206; readonly start: number; readonly end: number }
 
-/** @param etag with its quotes */
+/** @param etag including its quotes */
 export function selectRange(
   headers: IncomingHttpHeaders,
   sizeBytes: number,

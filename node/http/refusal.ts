@@ -1,5 +1,5 @@
-// Refusals of the local API: a code with its HTTP status, and a sentence. A thrown error is a fault
-// of the node, and is answered with `internal`.
+// Errors of the local API: a code with its HTTP status, and a message. A thrown exception is a bug
+// in the daemon and is reported as `internal`.
 
 import { refuse, type Outcome } from '../../protocol/base/outcome.ts'
 
@@ -7,41 +7,41 @@ import { refuse, type Outcome } from '../../protocol/base/outcome.ts'
 export const apiStatus = {
   malformed: 400,
   bad_expression: 400,
-  /** A browser has to be logged in for this. */
+  /** The browser must be logged in. */
   no_login: 401,
   bad_signature: 403,
   not_owner: 403,
-  /** Only the administrator may do it, on the administrator's socket. */
+  /** Allowed only for the administrator, on the admin socket. */
   not_admin: 403,
-  /** The key is not known as that user's; the command proves it and asks again. */
+  /** The key is not registered for that user. The command proves it and retries. */
   unproven: 403,
   no_proof: 403,
-  /** The key or the name belongs to somebody else. */
+  /** The key or the name belongs to another user. */
   not_yours: 403,
-  /** The key of a browser that somebody else has used: the page makes another one. */
+  /** Another user has used this browser key. The page generates a new one. */
   other_person: 403,
   not_in_project: 403,
   not_found: 404,
   method_not_allowed: 405,
-  /** A prefix that several ids have. */
+  /** The prefix matches several ids. */
   ambiguous: 409,
-  /** It exists already, or its state does not allow this. */
+  /** The object already exists, or its state does not allow the operation. */
   conflict: 409,
-  /** No site could keep the deadline of the job. */
+  /** No site can meet the job's deadline. */
   too_late: 409,
-  /** A browser asked under a name that is not the site's. */
+  /** A browser used a host name that is not the site's. */
   wrong_host: 421,
   too_slow: 408,
   too_large: 413,
   headers_too_large: 431,
-  /** A limit of jobs, connections or bodies is reached. A retry may succeed. */
+  /** A limit on jobs, connections or request bodies was reached. A retry may succeed. */
   busy: 503,
   stopping: 503,
   spool_full: 507,
   internal: 500,
-  /** The other site is not connected, or did not answer. */
+  /** The other site is not connected or did not respond. */
   peer_down: 502,
-  /** The node did not answer in time. The request may still be carried out. */
+  /** The daemon did not respond in time. The request may still take effect. */
   timeout: 504,
 } as const
 
@@ -49,7 +49,7 @@ export type ApiReason = keyof typeof apiStatus
 
 export interface ApiRefusal {
   readonly reason: ApiReason
-  /** What was expected, what came, and what to do next. */
+  /** States the problem and, where possible, the fix. */
   readonly detail: string
 }
 

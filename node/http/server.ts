@@ -1,8 +1,9 @@
-// Serves the local API on a unix socket in the data directory. The endpoints come as a table.
+// The HTTP server of the local API. It serves a table of endpoints on a Unix socket or a TCP port.
 //
-// Invariants: the socket appears in one step with its mode set, and never replaces that of a
-// running node. Each request ends in time, with an answer or a closed connection. A failed request
-// does not affect other clients. After `stop` no connection is open, and the socket is gone.
+// Invariants: the socket appears atomically with its mode set, and never replaces that of a running
+// daemon. Every request ends in bounded time, with a response or a closed connection. A failed
+// request does not affect other clients. After `stop`, no connection is open and the socket is
+// removed.
 
 import { once } from 'node:events'
 import { chmodSync, renameSync, rmSync, statSync } from 'node:fs'
@@ -31,24 +32,26 @@ import type { ApiReason, ApiRefusal, Reply } from './refusal.ts'
 import { boundUnauthenticated, type Unauthenticated } from './unauthenticated.ts'
 
 export const socketName = 'node.sock'
-/** For the administrator alone, if the other socket is open to a group. */
+/** The administrator's socket, which exists if the main socket is open to a group. */
 export const adminSocketName = 'admin.sock'
 
 export interface ApiBounds {
   readonly connectionsMax: number
-  /** From the first byte of a request to its last. */
+  /** Time limit from the first byte of a request to the last. */
   readonly requestMs: number
   readonly headersMs: number
   readonly idleMs: number
   readonly stallMs: number
-  /** Until the node has an answer, or has begun a stream. */
+  /** Time limit for the handler to return a response or start a stream. */
   readonly answerMs: number
-  /** How often the times above are checked. */
+  /** Interval at which these time limits are checked. */
   readonly checkMs: number
   readonly bodyBytesInAll: number
-  /** So much of a refused body is read and dropped, so that its sender can read the refusal. */
+  /**
+   * Bytes of a rejected body that are read and discarded, so that the client can receive the error.
+   */
   readonly wastedBytes: number
-  /** How long requests in progress may go on after `stop`. */
+  /** Grace period for requests in progress after `stop`. */
   readonly stopMs: number
 }
 
@@ -65,14 +68,14 @@ const apiBounds: ApiBounds = {
   stopMs: 5_000,
 }
 
-/** A unix socket, or a port of an address; 0 takes a free one. */
-type Place =
+/** A Unix socket or a TCP address. Port 0 selects a free port. */
+type ListenTarget =
   | { readonly socketPath: string; readonly socketMode: number }
   | { readonly listen: { readonly host: string; readonly port: number } }
 
-export type ApiServerOptions<Node> = Place & {
+export type ApiServerOptions<Node> = ListenTarget & {
   readonly endpoints: readonly Endpoint<Node>[]
-  /** What the endpoints work with. */
+  /** The services passed to the handlers. */
   readonly node: Node
   readonly logger: Logger
   readonly bounds?: Partial<ApiBounds>
@@ -83,15 +86,15 @@ export type ApiServerOptions<Node> = Place & {
 }
 
 export interface ApiServer {
-  /** 0 on a unix socket. */
+  /** 0 for a Unix socket. */
   readonly port: number
   /** `api_requests`, `api_streams_open`, `api_refused_<code>`, `api_aborted`, … */
   counters(): Readonly<Record<string, number>>
-  /** Streams are cut, other requests get their time. Idempotent. */
+  /** Aborts streams and gives other requests a grace period. Idempotent. */
   stop(): Promise<void>
 }
 
-/** What one server's requests share. */
+/** State shared by all requests of one server. */
 interface Shared<Node = unknown> {
   readonly endpoints: readonly Endpoint<Node>[]
   readonly node: Node
@@ -134,7 +137,7 @@ export async function startServer<Node>(options: ApiServerOptions<Node>): Promis
     void serveOne(shared, request, response)
   }
   server.on('request', serve)
-  // A client that sends `expect: 100-continue` gets a refusal before it sends the body.
+  // A client that sends `expect: 100-continue` can be rejected before it sends the body.
   server.on('checkContinue', serve)
   server.on('drop', () => refused(shared, 'busy'))
   server.on('clientError', (error: NodeJS.ErrnoException, socket: Socket) =>
@@ -143,7 +146,7 @@ export async function startServer<Node>(options: ApiServerOptions<Node>): Promis
   const socketPath = 'socketPath' in options ? options.socketPath : ''
   if ('socketPath' in options) await listen(server, socketPath, options.socketMode)
   else await listenAt(server, options.listen)
-  server.on('error', (error) => shared.logger.error('the API cannot take connections', { error }))
+  server.on('error', (error) => shared.logger.error('the API cannot accept connections', { error }))
   let stopped: Promise<void> | undefined
   const address = server.address()
   return {
@@ -153,20 +156,22 @@ export async function startServer<Node>(options: ApiServerOptions<Node>): Promis
   }
 }
 
-/** Binds under another name, sets the mode, and renames the socket. */
+/** Binds to a temporary name, sets the mode, and renames the socket. */
 async function listen(server: Server, path: string, mode: number): Promise<void> {
   const draft = `${path}.new`
   const bytesMax = 107
   if (Buffer.byteLength(draft) > bytesMax) {
     throw new Problem(
       'socket',
-      `the path of the socket is too long: expected at most ` +
-        `${bytesMax - 4} bytes, got ${Buffer.byteLength(path)} (${path}); ` +
-        'use a data directory with a shorter path',
+      `the socket path is too long: expected at most ${bytesMax - 4} bytes, got ` +
+        `${Buffer.byteLength(path)} (${path}); use a data directory with a shorter path`,
     )
   }
-  if (await answers(path)) {
-    throw new Problem('socket', `another process serves ${path}; stop it, or use another directory`)
+  if (await isListening(path)) {
+    throw new Problem(
+      'socket',
+      `another process is listening on ${path}; stop it, or use another directory`,
+    )
   }
   try {
     rmSync(draft, { force: true })
@@ -177,7 +182,7 @@ async function listen(server: Server, path: string, mode: number): Promise<void>
     renameSync(draft, path)
   } catch (cause) {
     server.close()
-    throw new Problem('socket', `cannot serve on ${path}: ${messageOf(cause)}`, cause)
+    throw new Problem('socket', `cannot listen on ${path}: ${messageOf(cause)}`, cause)
   }
 }
 
@@ -190,18 +195,20 @@ async function listenAt(
     await once(server, 'listening')
   } catch (cause) {
     server.close()
-    throw new Problem('socket', `cannot serve on ${host} port ${port}: ${messageOf(cause)}`, cause)
+    throw new Problem('socket', `cannot listen on ${host} port ${port}: ${messageOf(cause)}`, cause)
   }
 }
 
-/** Whether a process accepts connections there. None does after a crash. */
-async function answers(path: string): Promise<boolean> {
+/**
+ * Returns whether a process is listening on the socket. After a crash the file exists without one.
+ */
+async function isListening(path: string): Promise<boolean> {
   const socket = connect(path)
   try {
     await once(socket, 'connect', { signal: clock.deadline(2_000) })
     return true
   } catch (error) {
-    // With any other error there is a process, which may be busy.
+    // Any other error means that a process exists, although it may be busy.
     return !['ENOENT', 'ECONNREFUSED', 'ENOTSOCK'].includes(codeOf(error))
   } finally {
     socket.destroy()
@@ -214,36 +221,39 @@ async function serveOne(
   response: ServerResponse,
 ): Promise<void> {
   shared.counters.add('api_requests')
-  const gone = new AbortController()
+  const disconnected = new AbortController()
   response.on('close', () => {
-    if (!response.writableFinished) gone.abort(new Error('the client has gone'))
+    if (!response.writableFinished) disconnected.abort(new Error('the client disconnected'))
   })
-  // These are handled by `close`.
+  // The `close` listener handles these errors.
   request.on('error', () => {})
   response.on('error', () => {})
   for (const [name, value] of Object.entries(shared.gate.headers)) {
     response.setHeader(name, value)
   }
   try {
-    const answer = await answerTo(shared, request, response, gone.signal)
-    if (!answer.ok) {
-      refused(shared, answer.refusal.reason)
-      await finishRefused(shared, request, response, answer.refusal)
+    const result = await handleRequest(shared, request, response, disconnected.signal)
+    if (!result.ok) {
+      refused(shared, result.refusal.reason)
+      await finishRefused(shared, request, response, result.refusal)
     }
   } catch (error) {
-    const expected = gone.signal.aborted || shared.stopping.signal.aborted
+    const expected = disconnected.signal.aborted || shared.stopping.signal.aborted
     await onFailure(shared, { request, response, error, gone: expected || response.destroyed })
   }
 }
 
-async function answerTo(
+async function handleRequest(
   shared: Shared,
   request: IncomingMessage,
   response: ServerResponse,
-  gone: AbortSignal,
+  disconnected: AbortSignal,
 ): Promise<Outcome<void, ApiRefusal>> {
   if (shared.stopping.signal.aborted) {
-    return refuse({ reason: 'stopping', detail: 'the node is stopping; start it again first' })
+    return refuse({
+      reason: 'stopping',
+      detail: 'the daemon is stopping; restart it and try again',
+    })
   }
   const admitted = shared.gate.admit(request)
   if (!admitted.ok) return admitted
@@ -257,54 +267,58 @@ async function answerTo(
   const [path, search] = split(url, '?')
   const found = findEndpoint(shared.endpoints, request.method ?? '', path)
   if (!found.ok) return found
-  const { endpoint, place } = found.value
+  const { endpoint, place: pathParam } = found.value
   const denied = authorize(endpoint.access, caller)
   if (denied) return refuse(denied)
   const query = new URLSearchParams(search)
-  const wrong = wrongQuery(query, endpoint.parameters)
-  if (wrong) return refuse(wrong)
+  const invalid = checkQuery(query, endpoint.parameters)
+  if (invalid) return refuse(invalid)
   if (request.headers.expect === '100-continue') {
     const stated = Number(request.headers['content-length'] ?? 0)
     if (stated <= endpoint.bodyBytesMax) response.writeContinue()
   }
   const body = await readBody(request, endpoint.bodyBytesMax, shared.budget)
   if (!body.ok) return body
-  const asked = endpoint.read({ place, query, body: body.value })
-  if (!asked.ok) return asked
-  // A stop cuts streams, because they may never end. Other requests may finish.
-  const signal = AbortSignal.any([gone, shared.stopping.signal])
-  const answer = await inTime(
-    endpoint.answer(shared.node, asked.value, { ...caller, signal }),
-    gone,
+  const params = endpoint.read({ place: pathParam, query, body: body.value })
+  if (!params.ok) return params
+  // Stopping aborts streams, because they may never end. Other requests may finish.
+  const signal = AbortSignal.any([disconnected, shared.stopping.signal])
+  const result = await withTimeout(
+    endpoint.answer(shared.node, params.value, { ...caller, signal }),
+    disconnected,
     shared.bounds.answerMs,
   )
-  if (!answer.ok) return answer
+  if (!result.ok) return result
   if (endpoint.log) {
-    shared.logAction?.(callerName(caller), endpoint.log(asked.value, answer.value), answer.value)
+    shared.logAction?.(callerName(caller), endpoint.log(params.value, result.value), result.value)
   }
-  const streams = isStream(answer.value)
+  const streams = isStream(result.value)
   if (streams) shared.counters.add('api_streams_open')
   try {
-    await writeAnswer(response, answer.value, { signal, stallMs: shared.bounds.stallMs })
+    await writeAnswer(response, result.value, { signal, stallMs: shared.bounds.stallMs })
   } finally {
     if (streams) shared.counters.add('api_streams_open', -1)
   }
   return ok(undefined)
 }
 
-/** Waits for the answer. `timeout` if it takes too long. @throws if the client goes away */
-async function inTime<T>(asked: Reply<T>, gone: AbortSignal, answerMs: number): Reply<T> {
+/** Waits for the response, or returns `timeout`. @throws if the client disconnects */
+async function withTimeout<T>(
+  pending: Reply<T>,
+  disconnected: AbortSignal,
+  answerMs: number,
+): Reply<T> {
   const ended = Promise.withResolvers<Outcome<T, ApiRefusal>>()
-  const detail = `the node gave no answer in ${answerMs} ms; ask again`
+  const detail = `the daemon did not respond within ${answerMs} ms; try again`
   const timer = clock.after(answerMs, () => ended.resolve(refuse({ reason: 'timeout', detail })))
-  const onAbort = (): void => ended.reject(gone.reason)
-  gone.addEventListener('abort', onAbort, { once: true })
-  if (gone.aborted) onAbort()
+  const onAbort = (): void => ended.reject(disconnected.reason)
+  disconnected.addEventListener('abort', onAbort, { once: true })
+  if (disconnected.aborted) onAbort()
   try {
-    return await Promise.race([asked, ended.promise])
+    return await Promise.race([pending, ended.promise])
   } finally {
     timer.stop()
-    gone.removeEventListener('abort', onAbort)
+    disconnected.removeEventListener('abort', onAbort)
   }
 }
 
@@ -314,11 +328,11 @@ function findEndpoint<Node>(
   path: string,
 ): Outcome<{ readonly endpoint: Endpoint<Node>; readonly place: string }, ApiRefusal> {
   const methods: string[] = []
-  const came = path.split('/')
+  const segments = path.split('/')
   for (const endpoint of endpoints) {
-    const place = match(endpoint.path, came)
-    if (place === undefined) continue
-    if (endpoint.method === method) return ok({ endpoint, place })
+    const pathParam = match(endpoint.path, segments)
+    if (pathParam === undefined) continue
+    if (endpoint.method === method) return ok({ endpoint, place: pathParam })
     methods.push(endpoint.method)
   }
   if (methods.length > 0) {
@@ -328,43 +342,46 @@ function findEndpoint<Node>(
   const known = [...new Set(endpoints.map((endpoint) => endpoint.path))]
   const near = nearestFew(path, known, 3)
   const hint = near.length > 0 ? `; did you mean ${near.join(' or ')}?` : '; see /v1/info'
-  return refuse({ reason: 'not_found', detail: `there is no path ${shorten(path)}${hint}` })
+  return refuse({ reason: 'not_found', detail: `unknown path ${shorten(path)}${hint}` })
 }
 
-/** Of the paths in the table of endpoints. */
+/** Cache of the segments of each endpoint path. */
 const partsOf = new Map<string, readonly string[]>()
 
 /**
- * The text in the variable place of `pattern`, '' if it has no such place. Undefined: the path that
- * `came` does not match.
+ * Matches path segments against `pattern`. Returns the path parameter ('' if there is none), or
+ * undefined if they do not match.
  */
-function match(pattern: string, came: readonly string[]): string | undefined {
-  let wanted = partsOf.get(pattern)
-  if (!wanted) partsOf.set(pattern, (wanted = pattern.split('/')))
-  if (wanted.length !== came.length) return undefined
-  let place = ''
-  for (const [index, part] of wanted.entries()) {
-    const other = came[index] ?? ''
-    if (part.startsWith(':') && other !== '') place = other
+function match(pattern: string, segments: readonly string[]): string | undefined {
+  let expected = partsOf.get(pattern)
+  if (!expected) partsOf.set(pattern, (expected = pattern.split('/')))
+  if (expected.length !== segments.length) return undefined
+  let pathParam = ''
+  for (const [index, part] of expected.entries()) {
+    const other = segments[index] ?? ''
+    if (part.startsWith(':') && other !== '') pathParam = other
     else if (part !== other) return undefined
   }
-  return place
+  return pathParam
 }
 
-function wrongQuery(query: URLSearchParams, known: readonly string[]): ApiRefusal | undefined {
+function checkQuery(query: URLSearchParams, known: readonly string[]): ApiRefusal | undefined {
   for (const key of query.keys()) {
     if (!known.includes(key)) {
       const expected = known.length === 0 ? 'no parameters' : known.join(', ')
       return { reason: 'malformed', detail: `expected ${expected}, got ${shorten(key)}` }
     }
     if (query.getAll(key).length > 1) {
-      return { reason: 'malformed', detail: `expected ${key} once, got it more often` }
+      return { reason: 'malformed', detail: `parameter ${key} is specified more than once` }
     }
   }
   return undefined
 }
 
-/** Reads on for a while what the client sends, because otherwise it could not read the refusal. */
+/**
+ * Sends the error and briefly keeps reading the body, because the client could otherwise not
+ * receive the error.
+ */
 async function finishRefused(
   shared: Shared,
   request: IncomingMessage,
@@ -402,7 +419,7 @@ async function onFailure(shared: Shared, failed: Failed): Promise<void> {
   const path = shorten(split(request.url ?? '', '?')[0])
   if (error instanceof StalledReader) {
     refused(shared, 'too_slow')
-    shared.logger.warn('a client of the API reads nothing and was cut off', { path })
+    shared.logger.warn('disconnected an API client that stopped reading', { path })
     return
   }
   if (failed.gone) {
@@ -411,48 +428,48 @@ async function onFailure(shared: Shared, failed: Failed): Promise<void> {
     return
   }
   refused(shared, 'internal')
-  shared.logger.error('a request to the API failed', { path, error })
+  shared.logger.error('API request failed', { path, error })
   if (response.headersSent) {
     response.destroy()
     return
   }
-  const detail = 'something failed inside the node; its log says what'
+  const detail = "internal error; see the daemon's log"
   await finishRefused(shared, request, response, { reason: 'internal', detail })
 }
 
-/** Called for requests that node:http refuses. It hands over the bare socket. */
+/** Handles requests that node:http rejects, for which it passes only the raw socket. */
 function onClientError(shared: Shared, error: NodeJS.ErrnoException, socket: Socket): void {
   if (error.code === 'ECONNRESET' || !socket.writable) {
     socket.destroy()
     return
   }
-  const [reason, detail] = faultOf(error)
+  const [reason, detail] = describeClientError(error)
   refused(shared, reason)
   socket.end(rawRefusal(reason, detail))
-  // The client may never read the answer.
+  // The client may never read the response.
   const timer = clock.after(shared.bounds.checkMs, () => socket.destroy())
   socket.once('close', () => timer.stop())
 }
 
-function faultOf(error: NodeJS.ErrnoException): readonly [ApiReason, string] {
+function describeClientError(error: NodeJS.ErrnoException): readonly [ApiReason, string] {
   switch (error.code) {
     case 'ERR_HTTP_REQUEST_TIMEOUT':
-      return ['too_slow', 'the request took too long to arrive']
+      return ['too_slow', 'timed out reading the request']
     case 'HPE_HEADER_OVERFLOW':
       return ['headers_too_large', 'expected headers of at most 16384 bytes']
     default:
-      return ['malformed', `expected an HTTP/1.1 request: ${error.code ?? 'it cannot be read'}`]
+      return ['malformed', `expected an HTTP/1.1 request: ${error.code ?? 'parse error'}`]
   }
 }
 
 async function stop(shared: Shared, server: Server, path: string): Promise<void> {
-  // First, so that no client finds a socket that accepts no requests.
+  // Remove the socket first, so that no client finds one that accepts no requests.
   if (path !== '' && statSync(path, { throwIfNoEntry: false })?.isSocket()) {
     rmSync(path, { force: true })
   }
   const closed = once(server, 'close')
   server.close()
-  shared.stopping.abort(new Error('the node is stopping'))
+  shared.stopping.abort(new Error('the daemon is stopping'))
   server.closeIdleConnections()
   const timer = clock.after(shared.bounds.stopMs, () => server.closeAllConnections())
   await closed

@@ -1,16 +1,16 @@
-// Leaves room for people who are logged in: connections on which nobody has shown a login take at
-// most a part of all. When a further one comes, the oldest of them is closed.
+// Reserves connections for logged-in users by limiting the number of unauthenticated ones. When a
+// new connection exceeds the limit, the oldest is closed.
 
 import type { Server } from 'node:http'
 import type { Socket } from 'node:net'
 
 export interface Unauthenticated {
-  /** Somebody who is logged in has asked on this connection. */
+  /** Marks a connection on which a logged-in user has sent a request. */
   know(socket: Socket): void
 }
 
 export function boundUnauthenticated(server: Server, max: number): Unauthenticated {
-  // In the order in which they came.
+  // In order of arrival.
   const open = new Set<Socket>()
   server.on('connection', (socket) => {
     open.add(socket)

@@ -1,4 +1,4 @@
-// Types of the answers of the local API for the batch commands.
+// Response types of the local API for the batch commands.
 
 import type { ManifestLink } from '../../../protocol/rules/jobs/file-attributes.ts'
 import type { Unreturned } from '../../../protocol/rules/jobs/unreturned.ts'
@@ -9,37 +9,43 @@ import type { JobSummary, TaskRow } from './jobs.ts'
 export interface BatchRow extends JobSummary {
   readonly array: boolean
   /**
-   * Tasks that no site has, as ranges, '' when there is none: those that may be placed (of a job
-   * that has ended: never were), those that wait for other jobs or a time, those on hold.
+   * Unplaced tasks as ranges, '' if none. `waiting`: eligible for placement (in a finished job:
+   * never placed). `parked`: waiting for other jobs or a begin time. `onHold`: under a job hold.
    */
   readonly waiting: string
   readonly parked: string
   readonly onHold: string
-  /** Why the `parked` tasks wait; `wait` is about the `waiting` ones first. */
+  /** Why the `parked` tasks are pending. `wait` describes the `waiting` tasks first. */
   readonly parkedWait?: Wait
-  /** When it was last released, or its dependencies and begin time were met. Absent: at once. */
+  /**
+   * When the job was last released, or its dependencies and begin time were met. Absent if it was
+   * eligible immediately.
+   */
   readonly eligibleEpochMs?: number
-  /** When tasks that are queued at a host start, by its bid; the key is the contract. */
+  /** Expected start of the tasks queued at a host, according to its bid, by contract. */
   readonly expectedStarts?: Readonly<Record<string, number>>
-  /** The sites to which the job is restricted. Absent: it names none. */
+  /** The sites to which the job is restricted. Absent if it is unrestricted. */
   readonly allowedSites?: readonly string[]
-  /** Tasks that were cancelled before a site had them; absent when there is none. */
+  /** Tasks that were cancelled before placement. Absent if there are none. */
   readonly dropped?: string
-  /** Of a task. */
+  /** Resources per task. */
   readonly cores: number
   readonly memoryMib: number
   readonly walltimeSeconds: number
-  /** Every task has ended by then. */
+  /** Time by which every task must have finished. */
   readonly deadlineEpochMs?: number
   readonly gpus: number
   readonly nodes: number
   readonly priority: number
-  /** Empty when the job names none. */
+  /** Empty if the job specifies none. */
   readonly queue: string
   readonly project: string
-  /** The absolute path of the directory it works in; empty when it has none of its own. */
+  /**
+   * Absolute path of the job's working directory, as its tasks see it. Empty if it has none of its
+   * own.
+   */
   readonly seenAt: string
-  /** All tasks that are not waiting any more. */
+  /** All tasks that are no longer waiting. */
   readonly taskRows: readonly TaskRow[]
 }
 
@@ -49,22 +55,25 @@ export interface ResultTree {
     readonly path: string
     readonly sizeBytes: number
     readonly executable: boolean
-    /** Names the content: SHA-256 over the hashes of its chunks, in text, joined by commas. */
+    /** Identifies the content: SHA-256 of the comma-separated text of its chunk hashes. */
     readonly digest: string
-    /** Absent: its host has not sent it. */
+    /** Absent if the host did not send it. */
     readonly modifiedEpochUs?: number
   }[]
-  /** Only the empty ones. */
+  /** Empty directories only. */
   readonly directories: readonly string[]
-  /** Files at or below a link are copies. Absent: its host does not send links. */
+  /** Files at or below a link are copies. Absent if the host does not send links. */
   readonly links?: readonly ManifestLink[]
   readonly unreturned?: Unreturned
-  /** Its inputs, if they are not those that were submitted: they have files of earlier jobs. */
+  /**
+   * The task's actual inputs, if they differ from the submitted ones because they include files
+   * from earlier jobs.
+   */
   readonly given?: TreeListing
 }
 
 export interface TreeListing {
-  /** A time of 0 is unknown. */
+  /** A time of 0 means unknown. */
   readonly files: readonly (readonly [
     path: string,
     digest: string,

@@ -1,43 +1,46 @@
-// Types of the answers of the local API about calls for bids: what other sites asked for, at which
-// price this one would have taken it, and what came of it.
+// Response types of the local API for calls for bids: what other sites requested, what this site
+// bid, and the outcome.
 
 export interface BidsResponse {
   /** Newest first. */
   readonly calls: readonly CallRow[]
-  /** Of all that are remembered, also those beyond the limit. */
+  /** Totals of all retained calls, including those beyond the limit. */
   readonly total: number
   readonly won: number
   readonly lost: number
   readonly refused: number
-  /** When the oldest of them came; absent: there is none. */
+  /** Arrival time of the oldest call. Absent if there is none. */
   readonly sinceEpochMs?: number
 }
 
 export interface CallRow {
-  /** When it came, the last time. */
+  /** When the call was last received. */
   readonly epochMs: number
-  /** How often the home has called for the same in a row, and was refused. */
+  /** Number of consecutive identical calls from this home that were refused. */
   readonly times: number
   readonly home: string
   readonly tasks: number
-  /** Of a task, like all that follows. */
+  /** This and the following resources are per task. */
   readonly cores: number
   readonly memoryMib: number
   readonly gpus: number
   readonly walltimeSeconds: number
-  /** `nobody`: the site's own program did not answer, and the config decided. */
+  /**
+   * What decided the bid. `nobody`: the pricing program did not respond, so the configured fallback
+   * applied.
+   */
   readonly by: 'rules' | 'load' | 'program' | 'nobody'
-  /** Of the price list; absent: it was refused before there was a price. */
+  /** The matching row of the price list. Absent if the call was refused before pricing. */
   readonly row?: string
-  /** On the row's prices, in thousandths; absent: there was no bid. */
+  /** Factor applied to the row's prices, in thousandths. Absent if there was no bid. */
   readonly factorPermille?: number
-  /** Microcredits: the most that a task may cost. */
+  /** Maximum cost of one task, in microcredits. */
   readonly taskPrice?: string
-  /** Why the answer of the site's own program did not count. */
+  /** Why the response of the pricing program was not used. */
   readonly trouble?: string
-  /** `expired`: the home has not said what it decided. */
+  /** `expired`: the home never reported its decision. */
   readonly outcome: 'refused' | 'open' | 'won' | 'lost' | 'expired'
-  /** What came here under the contract. */
+  /** Number of tasks received under the contract. */
   readonly wonTasks?: number
   readonly refusal?: { readonly reason: string; readonly detail: string }
 }

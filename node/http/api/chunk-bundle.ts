@@ -1,8 +1,8 @@
-// Many small chunks in the body of one request: before each stands its length, 4 bytes, big-endian.
-// A request for each chunk would take longer than all that the node does with it.
+// Packs many small chunks into one request body, each prefixed with its length (4 bytes,
+// big-endian). One request per chunk would cost more than processing the chunk.
 
 const headBytes = 4
-/** Larger chunks travel alone. */
+/** Larger chunks are sent individually. */
 export const bundledBytesMax = 64 * 1024
 export const bundleBytesMax = 2 * 1024 * 1024
 export const bundleChunksMax = 2_048
@@ -17,7 +17,7 @@ export function encodeBundle(chunks: readonly Uint8Array[]): Uint8Array {
   )
 }
 
-/** Views into `body`; undefined when it is no such body. */
+/** Returns views into `body`, or undefined if it is not a valid bundle. */
 export function decodeBundle(body: Uint8Array): Uint8Array[] | undefined {
   const bytes = Buffer.from(body.buffer, body.byteOffset, body.length)
   const chunks: Uint8Array[] = []

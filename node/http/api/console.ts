@@ -1,58 +1,61 @@
-// Types of the questions and answers of the local API that the web console has for itself.
+// Request and response types of the local API endpoints for the web console.
 
 import type { JobSummary, ResultFile, TaskRow } from './jobs.ts'
 import type { AllowanceRow } from './users.ts'
 
 export interface LoginResponse {
   readonly site: string
-  /** Of the web server before the console; '' without one. */
+  /** URL of the reverse proxy in front of the console; '' for none. */
   readonly url: string
-  /** So long an auditor may look. */
+  /** Duration of an auditor's access. */
   readonly auditSeconds?: number
 }
 
-/** What everybody is told who can reach the console. */
+/** Public information, available to every client that can reach the console. */
 export interface DoorResponse {
   readonly site: string
   readonly federationName: string
   readonly nowEpochMs: number
-  /** No node is behind the page: `gridnode open --offline`. */
+  /** No daemon serves this page (`gridnode open --offline`). */
   readonly isOffline?: true
 }
 
 export interface SessionResponse {
-  /** For the header `x-gridnode-session` of each request. */
+  /** Value for the `x-gridnode-session` header of each request. */
   readonly session: string
   readonly user: string
   readonly isAdmin: boolean
-  /** Jobs of others, too, or some of what there is of them. */
+  /** Whether the user can see other users' jobs, at least in summary. */
   readonly seesOthers: boolean
   readonly isAuditor?: true
   readonly renewInSeconds: number
-  /** For the first question for changes: what the page asks later is from then, or newer. */
+  /**
+   * Cursor for the first request for changes. All data that the page loads afterward is at least
+   * this recent.
+   */
   readonly at?: string
-  /** How the person wants the console to look; auditors have none. */
+  /** The user's console preferences. Auditors have none. */
   readonly choices?: Readonly<Record<string, string>>
 }
 
 export interface TicketResponse {
-  /** `d/TICKET/NAME` is the file, once and for a minute. */
+  /** The file is served at `d/TICKET/NAME`, once and within one minute. */
   readonly ticket: string
 }
 
 export interface JobsPage {
   readonly rows: readonly JobSummary[]
-  /** Of all jobs that the viewer may see and that have the name that was asked for. */
+  /** Counts of all jobs that the viewer may see and that match the requested name. */
   readonly counts: Readonly<Record<'open' | 'failed' | 'done' | 'cancelled', number>>
-  /** More are behind these. */
+  /** Whether more rows follow. */
   readonly more: boolean
-  /** Handed in after `until`. */
+  /** Number of jobs submitted after `until`. */
   readonly newer: number
-  /** Other jobs would stand here by now, or in another order, than those that were `shown`. */
+  /** The page is stale: it would now contain different jobs than `shown`, or a different order. */
   readonly isOld?: true
 }
 
-/** By what jobs can be chosen: what most have stands first. */
+/** Values by which jobs can be filtered, most frequent first. */
 export type JobValues = Readonly<
   Record<
     'site' | 'queue' | 'project',
@@ -63,139 +66,142 @@ export type JobValues = Readonly<
   >
 >
 
-/** All tasks of a job in at most so many fields as were asked for. */
+/** All tasks of a job, grouped into at most the requested number of cells (`fields`). */
 export interface TaskMap {
-  /** Of each field but perhaps the last. */
+  /** Tasks per cell. The last cell may have fewer. */
   readonly tasksEach: number
   readonly fields: readonly {
-    /** The numbers of its tasks, as ranges. */
+    /** Task numbers, as ranges. */
     readonly tasks: string
-    /** The worst of their states. */
+    /** The worst state among these tasks. */
     readonly state: Exclude<TaskRow['state'], 'held' | 'suspended'>
   }[]
 }
 
-/** Results of a job, those of an array task by task. */
+/** The results of a job. For an array they are listed task by task. */
 export interface ResultsPage {
   readonly files: readonly ResultFile[]
-  /** Further tasks have results from this one on; absent: there are none. */
+  /** First task of the next page. Absent on the last page. */
   readonly nextTask?: number
-  /** Files of the last task here that are left out. */
+  /** Number of files of the last task on this page that were omitted. */
   readonly leftOut: number
 }
 
 export interface LogPart {
-  /** Which run of the task this is; another one begins at its first byte. */
+  /** Identifies the run of the task. The log of a new run starts again at byte 0. */
   readonly run: string
-  /** Where `bytes` begin. */
+  /** Offset of `bytes`. */
   readonly from: number
   /** Base64. */
   readonly bytes: string
-  /** Nothing more will come. */
+  /** Whether the log is complete. */
   readonly end: boolean
 }
 
 export interface ChangesResponse {
-  /** For the next question. */
+  /** Cursor for the next request. */
   readonly at: string
-  /** Absent: more than can be named, or all of them for somebody who asks for the first time. */
+  /** Absent if too many jobs changed to list them, or on a first request. */
   readonly jobs?: ChangedJobs
 }
 
-/** Ids of the jobs that have changed, as far as the viewer may see them. */
+/** Ids of the changed jobs that the viewer may see. */
 export interface ChangedJobs {
   readonly own: readonly string[]
   readonly others: readonly string[]
 }
 
-/** How a site was, oldest first. Moments of which nothing is known are left out. */
+/** The load and price history of a site, oldest first. Times without data are omitted. */
 export interface HistoryResponse {
   readonly site: string
-  /** 300, or 3600 for what is older than two days: each point is then the mean of its hour. */
+  /** 300, or 3600 for data older than two days, where each point is an hourly mean. */
   readonly stepSeconds: number
   readonly points: readonly HistoryPoint[]
 }
 
 export interface HistoryPoint {
   readonly epochMs: number
-  /** Cores that were busy, in thousandths. */
+  /** Fraction of busy cores, in thousandths. */
   readonly loadPermille: number
   readonly coresFree: number
-  /** Microcredits: what it asked for a core-hour of a small task. */
+  /** Price of a core-hour for a small task, in microcredits. */
   readonly coreHour: string
 }
 
-/** Several sites side by side, at the same moments. */
+/** The histories of several sites, sampled at the same times. */
 export interface MarketResponse {
   readonly stepSeconds: number
   readonly sites: readonly { readonly site: string; readonly points: readonly HistoryPoint[] }[]
-  /** Prices that these sites have said on the ledger, the oldest first. */
+  /** Tariffs that these sites published on the ledger, oldest first. */
   readonly tariffs: readonly TariffRow[]
   readonly own: readonly OwnPoint[]
 }
 
 export interface TariffRow {
   readonly site: string
-  /** Of its entry in the log of this site. */
+  /** Index of the entry in the local ledger. */
   readonly index: number
   readonly epochMs: number
 }
 
-/** What only this site knows of itself: the most that waited in a step, and what came of others. */
+/**
+ * Local statistics for one interval: the peak number of pending tasks, and the outcomes of bids and
+ * tasks.
+ */
 export interface OwnPoint {
   readonly epochMs: number
-  /** Of its own users, without a place. */
+  /** Unplaced tasks of local users. */
   readonly tasksWaiting: number
-  /** Bids for calls of other sites. */
+  /** Outcomes of this site's bids on calls from other sites. */
   readonly callsWon: number
   readonly callsLost: number
-  /** Ended: those of its own users anywhere, and those of others here. */
+  /** Finished tasks: those of local users at any site, and guest tasks at this site. */
   readonly tasksOwn: number
   readonly tasksOfOthers: number
-  /** With a host that was silent for too long; they were placed again. */
+  /** Tasks that were placed again because their host stopped responding. */
   readonly tasksLost: number
 }
 
-/** How the site is now, and what there was since midnight. */
+/** The site's current status and its activity since midnight. */
 export interface TodayResponse {
   /** Midnight, UTC. */
   readonly fromEpochMs: number
-  /** Microcredits, between this site and others. */
+  /** Payments between this site and others, in microcredits. */
   readonly earned: string
   readonly spent: string
   readonly tasksOwn: number
   readonly tasksOfOthers: number
   readonly tasksLost: number
-  /** Tasks of its own users without a place, now. */
+  /** Current number of unplaced tasks of local users. */
   readonly tasksWaiting: number
-  /** Of the job that waits longest for one. */
+  /** Since when the oldest job with unplaced tasks has been pending. */
   readonly waitsSinceEpochMs?: number
-  /** Seconds: the longest that the scheduler took lately. */
+  /** Longest recent response time of the scheduler. */
   readonly schedulerSeconds: number
-  /** Since when it does not answer; absent: it does. */
+  /** Since when the scheduler has not responded. Absent if it is responding. */
   readonly silentSinceEpochMs?: number
-  /** Of the last twelve hours. */
+  /** Covers the last twelve hours. */
   readonly points: readonly OwnPoint[]
 }
 
-/** How another site has kept its word to this one. Amounts are microcredits. */
+/** The reliability of another site as a host for this one. Amounts are microcredits. */
 export interface PromisesRow {
   readonly site: string
-  /** 0 to 1,000; 500 for a site that nothing is known of. */
+  /** Reputation from 0 to 1,000; 500 for a site without history. */
   readonly standing: number
-  /** Of this site, that it has run and been paid for. */
+  /** Number of this site's tasks that it ran and was paid for. */
   readonly tasks: number
   readonly accepted: string
-  /** What it had claimed beyond that, and did not get. */
+  /** Amount that it claimed beyond `accepted` and was not paid. */
   readonly refused: string
 }
 
-/** What somebody did for the whole site, in the words of the command line. */
+/** An entry of the admin log. `who` is the user, and `what` is the action as a command line. */
 export interface ActRow {
   readonly epochMs: number
   readonly who: string
   readonly what: string
-  /** Of the ledger of this site, where it says so; absent: it does not. */
+  /** Index of the corresponding entry in the local ledger, if there is one. */
   readonly entry?: number
 }
 
@@ -204,68 +210,77 @@ export interface ActsPage {
   readonly more: boolean
 }
 
-/** What a drain would mean now. */
+/** The effect that draining the site would have now. */
 export interface DrainPreview {
   readonly site: string
-  /** Tasks here, which go on. */
+  /** Tasks running here, which would continue. */
   readonly running: number
-  /** Tasks in the scheduler's queue, which go on, too. */
+  /** Tasks in the scheduler's queue, which would also continue. */
   readonly queued: number
-  /** Tasks of the site's own users that no site has yet. */
+  /** Unplaced tasks of local users. */
   readonly waiting: number
-  /** All that run now have ended by then; absent: none runs. */
+  /** Time by which all running tasks will have finished. Absent if none is running. */
   readonly lastEndEpochMs?: number
 }
 
-/** A job of this site with tasks that no site has yet. */
+/** A local job with unplaced tasks. */
 export interface QueueRow {
   readonly job: string
   readonly name: string
   readonly user: string
-  /** What it waits for. */
+  /** Why the job is pending. */
   readonly note: string
   readonly tasks: number
-  /** Absent where there are no queues, as is what follows. */
+  /** This and the following fields are absent if no queues are configured. */
   readonly queue?: string
-  /** When the queue places tasks again; absent: it does now. */
+  /** When the queue next opens. Absent if it is open. */
   readonly opensEpochMs?: number
   readonly points?: number
   readonly parts?: Readonly<Record<'queue' | 'owner' | 'waited' | 'priority' | 'used', number>>
 }
 
 export interface QueuePage {
-  /** Of which the first 200 are in `rows`. */
+  /** Total number of pending jobs. `rows` contains the first 200. */
   readonly jobs: number
   readonly rows: readonly QueueRow[]
 }
 
-/** What another site and this one have paid one another lately. Amounts are microcredits. */
+/** Recent payments between another site and this one. Amounts are microcredits. */
 export interface TradeRow {
   readonly site: string
-  /** For its jobs here, and for ours there. */
+  /** `earned` is for its jobs here, `spent` for this site's jobs there. */
   readonly earned: string
   readonly spent: string
-  /** When it was admitted; absent where the log does not say. */
+  /** When the site was admitted. Absent if the ledger does not record it. */
   readonly sinceEpochMs?: number
 }
 
 export interface TradeResponse {
-  /** 30 days, today included. */
+  /** Start of the 30-day period that includes today. */
   readonly fromEpochMs: number
   readonly rows: readonly TradeRow[]
 }
 
-/** What a person may still spend, and what of it jobs hold. Amounts are microcredits. */
+/**
+ * A user's allowances, reserved credit and recent spending. `dearest` lists the most expensive
+ * jobs. Amounts are microcredits.
+ */
 export interface MoneyResponse {
   readonly user: string
-  /** As `gridnode account` has them; empty where nobody's spending is limited. */
+  /** As shown by `gridnode account`. Empty if spending is not limited. */
   readonly allowances: readonly AllowanceRow[]
-  /** For jobs that are open, by project; '' is none. */
+  /** Credit reserved for open jobs, by project; '' means no project. */
   readonly held: readonly { readonly project: string; readonly amount: string }[]
   readonly dearest: readonly JobSummary[]
-  /** The last 30 days, today included, in UTC. A job counts on the day of its last task's end. */
+  /**
+   * The last 30 days including today, in UTC. A job is assigned to the day on which its last task
+   * finished.
+   */
   readonly days: readonly { readonly day: string; readonly amount: string }[]
-  /** What of it was for tasks that have failed, about; and for which jobs the most. */
+  /**
+   * Estimated part of that amount spent on failed tasks. `lostBy` lists the jobs that contributed
+   * most.
+   */
   readonly lost: string
   readonly lostBy: readonly LostRow[]
 }
@@ -277,8 +292,8 @@ export interface LostRow {
   readonly failed: number
   readonly spent: string
   readonly lost: string
-  /** How it stands; absent of a job that is forgotten. */
+  /** The job's status message. Absent if the job has been purged. */
   readonly note?: string
-  /** Why its first failed task failed. */
+  /** Why the first failed task failed. */
   readonly cause?: string
 }

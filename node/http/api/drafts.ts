@@ -1,4 +1,4 @@
-// Types of the answers of the local API about a job that is being written in the web console.
+// Response types of the local API for job drafts in the web console.
 
 import type { Dialect } from '../../../protocol/rules/jobs/job.ts'
 import type { AskLine } from '../../../protocol/scripts/options/prompts.ts'
@@ -6,7 +6,7 @@ import type { AskLine } from '../../../protocol/scripts/options/prompts.ts'
 /** Canonical JSON (protocol/base/encoding.ts). */
 export type Value = string | number | readonly Value[] | { readonly [key: string]: Value }
 
-/** As `gridnode explain` has it. */
+/** One job setting and its source, as shown by `gridnode explain`. */
 export interface DraftRow {
   readonly what: string
   readonly value: string
@@ -14,49 +14,49 @@ export interface DraftRow {
   readonly line: number
 }
 
-export interface DraftFault {
+/** An error in a draft. `words` is the message. */ export interface DraftFault {
   readonly line: number
   readonly words: string
-  /** Options outside the script that count over the line: any of them ends the fault. */
+  /** Options outside the script that override the line. Setting any of them resolves the error. */
   readonly answers?: readonly string[]
 }
 
-/** By the clock of who hands the job in: year, month from 1 on, day, hour, minute, second. */
+/** A time in the submitter's time zone. `at` is year, month (from 1), day, hour, minute, second. */
 export type LocalTime =
   | { readonly inSeconds: number }
   | { readonly at: readonly [number, number, number, number, number, number] }
 
 export interface DraftResponse {
-  /** Of what could be read. */
+  /** The settings that could be parsed. */
   readonly rows: readonly DraftRow[]
-  /** Whose script it is; absent without directives of a scheduler. */
+  /** The scheduler whose directives the script uses. Absent if it has none. */
   readonly dialect?: Dialect
-  /** Why it cannot be handed in. `line` 0: not of a line. */
+  /** Errors that prevent submission. `line` is 0 if an error concerns no particular line. */
   readonly faults: readonly DraftFault[]
-  /** What is wrong with an option outside the script. */
+  /** Error messages for options outside the script, by option name. */
   readonly wrong: Readonly<Record<string, string>>
   readonly notes: readonly { readonly line: number; readonly words: string }[]
-  /** What the script wants to bring along. */
+  /** Input files that the script declares. */
   readonly inputs: readonly { readonly path: string; readonly name?: string }[]
-  /** What the script asks whoever hands it in. */
+  /** Values that the script prompts the submitter for. */
   readonly asks?: readonly AskLine[]
-  /** Absent when it cannot be handed in as it is. */
+  /** Absent if the draft cannot be submitted as it is. */
   readonly job?: DraftJob
-  /** Absent like the job. */
+  /** Absent whenever `job` is. */
   readonly prices?: DraftPrices
 }
 
-/** What it may cost, by the offers that this site knows. Amounts are microcredits. */
+/** The estimated cost of a draft, from the offers known to this site. Amounts are microcredits. */
 export interface DraftPrices {
   readonly tasks: number
-  /** The job's own, or what is left of the money that pays for it, if that is less. */
+  /** The job's budget, or the remainder of the allowance that pays for it, whichever is less. */
   readonly budget: string
-  /** Those that could run it, the cheapest first; `more` others could, too. */
+  /** Eligible sites, cheapest first. `more` is the number of further eligible sites. */
   readonly sites: readonly DraftPrice[]
   readonly more: number
-  /** At the dearest of all, and no more than the budget. */
+  /** The highest cost of any site, capped at the budget. */
   readonly highest: string
-  /** Those that cannot, and why; `moreUnfit` others cannot either. */
+  /** Ineligible sites, with the reason. `moreUnfit` is the number of further ineligible sites. */
   readonly unfit: readonly {
     readonly site: string
     readonly reason: string
@@ -67,16 +67,16 @@ export interface DraftPrices {
 
 export interface DraftPrice {
   readonly site: string
-  /** For all tasks, each with its whole walltime. */
+  /** Cost of all tasks at their full walltime. */
   readonly cost: string
-  /** How many of the tasks have room there now. */
+  /** Number of tasks that the site could start now. */
   readonly slots: number
-  /** How many tasks wait there already. */
+  /** Number of tasks already queued there. */
   readonly queued: number
   readonly speedPermille: number
 }
 
-/** A job to begin with. */
+/** A starting point for a new job. */
 export interface Template {
   readonly script: string
   readonly fileName: string
@@ -89,34 +89,34 @@ export interface TemplateNames {
   readonly site: readonly string[]
 }
 
-/** To be completed, signed and handed in by the browser. */
+/** A job for the browser to complete, sign and submit. */
 export interface DraftJob {
-  /** Without inputs and nonce. */
+  /** The job document without inputs and nonce. */
   readonly document: { readonly [key: string]: Value }
-  /** For a signed `alter` beside it. */
+  /** Constraints, which are sent in a signed `alter` request with the job. */
   readonly wishes: { readonly [key: string]: Value }
-  /** Of the document `begin_ms`, of the wishes the others. */
+  /** Times to convert: `begin_ms` belongs to the document, the others to the constraints. */
   readonly moments: {
     readonly [name in 'begin_ms' | 'deadline_ms' | 'start_by_ms']?: LocalTime
   }
 }
 
-/** A tree of inputs that the site has now. */
+/** An input tree that the site has stored. */
 export interface TreeResponse {
   readonly treeHash: string
   readonly sizeBytes: number
 }
 
-/** What an earlier job was, to hand it in again. */
+/** An earlier job as a draft for resubmission. */
 export interface AgainResponse {
   readonly script: string
-  /** Of the script, as one would type them. */
+  /** The script's arguments, as they would be typed. */
   readonly args: string
   readonly options: readonly { readonly name: string; readonly value: string }[]
-  /** What was asked for and is neither in the script nor an option here, in words. */
+  /** Descriptions of the job's settings that neither the script nor `options` can express. */
   readonly leftOut?: readonly string[]
-  /** Its inputs, while the site has all of them. */
+  /** The job's inputs, if the site still has all of them. */
   readonly inputs?: TreeResponse & { readonly files: number }
-  /** Of inputs that the site has no longer. */
+  /** Present if the site no longer has the inputs. */
   readonly inputsGone?: { readonly sizeBytes: number }
 }

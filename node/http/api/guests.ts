@@ -1,32 +1,32 @@
-// Types of the answers of the local API about jobs of other sites that run here.
+// Response types of the local API for guest jobs.
 
-/** The tasks of one job under one contract, as long as one of them has not ended. */
+/** The tasks of one job under one contract, while at least one of them has not finished. */
 export interface GuestRow {
   /** The site where the job was submitted. */
   readonly home: string
   readonly owner: string
-  /** Absent when the job names none. */
+  /** Absent if the job specifies none. */
   readonly project?: string
   readonly job: string
   readonly name: string
   readonly running: number
-  /** Tasks that are here and do not run yet. */
+  /** Tasks at this site that have not started yet. */
   readonly waiting: number
-  /** Of the running tasks together. */
+  /** Total cores of the running tasks. */
   readonly cores: number
-  /** When the first of these tasks came here. */
+  /** When the first of these tasks arrived. */
   readonly sinceEpochMs: number
-  /** What the scheduler calls them; at most 100. Empty before they are submitted. */
+  /** Their ids in the scheduler, at most 100. Empty until they are submitted. */
   readonly localIds: readonly string[]
-  /** The local account; absent: the node's own. */
+  /** The local account. Absent for the daemon's own account. */
   readonly account?: string
-  /** Microcredits that the home has set aside for these tasks. */
+  /** Microcredits that the home has reserved for these tasks. */
   readonly held: string
 }
 
 export interface GuestsResponse {
   readonly guests: readonly GuestRow[]
-  /** Of all guests, also those beyond the limit. */
+  /** Number of all guest jobs, including those beyond the limit. */
   readonly total: number
 }
 

@@ -1,4 +1,4 @@
-// Types of the answer of the local API that says what is wrong at a site.
+// Response types of the local API for health checks.
 
 /** The severity of each check's finding, in the order in which findings are shown. */
 export const healthChecks = {
@@ -36,17 +36,17 @@ export const healthChecks = {
 export type HealthCheck = keyof typeof healthChecks
 export type Severity = (typeof healthChecks)[HealthCheck]
 
-/** At most one of each check. */
+/** A problem found by a check. Each check yields at most one. */
 export interface Finding {
   readonly check: HealthCheck
   readonly severity: Severity
-  /** How many sites, claims or keys it is about. */
+  /** Number of affected sites, claims or keys. */
   readonly count: number
-  /** One sentence with numbers, about the worst case. */
+  /** One sentence that describes the worst case, with numbers. */
   readonly text: string
-  /** A command that mends it or shows more, or else a sentence. */
+  /** A command that fixes the problem or shows details, or else an instruction in prose. */
   readonly todo: string
-  /** Absent if it is not known. */
+  /** Absent if unknown. */
   readonly sinceEpochMs?: number
 }
 
@@ -55,8 +55,8 @@ export interface HealthResponse {
   readonly state: 'ok' | 'warning' | 'critical'
   readonly peersUp: number
   readonly peersKnown: number
-  /** The most severe first. */
+  /** Most severe first. */
   readonly findings: readonly Finding[]
-  /** Checks that have found nothing; left out by older nodes. */
+  /** The checks that passed. Older daemons omit it. */
   readonly holding?: readonly HealthCheck[]
 }

@@ -1,7 +1,7 @@
-// Types of the answers of the node's local API; its endpoints are in node/api/endpoints/. The
-// command line is its client; it is served on a unix socket in the data directory (mode 0600, or
-// group-readable by config). Amounts are decimal strings of microcredits, times epoch milliseconds,
-// sizes bytes. Any non-2xx answer carries an `ApiError`.
+// Response types of the daemon's local API, whose endpoints are in node/api/endpoints/. The command
+// line is its client. It is served on a Unix socket in the data directory (mode 0600, or open to
+// the group if configured). Amounts are decimal strings of microcredits, times are epoch
+// milliseconds, and sizes are bytes. Every non-2xx response carries an `ApiError`.
 
 import type { TaskReason } from '../../../protocol/rules/jobs/task-reason.ts'
 import type { Unreturned } from '../../../protocol/rules/jobs/unreturned.ts'
@@ -9,16 +9,16 @@ import type { Obstacle, Wait } from '../../../protocol/rules/jobs/wait-reason.ts
 import type { PriceRowResponse } from './prices.ts'
 import type { AllowanceRow } from './users.ts'
 
-/** The most rows of tasks in an answer about a job. */
+/** Maximum number of task rows in a job's details. */
 export const taskRowsMax = 200
-/** The most rows of tasks that are asked for by number. Such an answer fits into a message. */
+/** Maximum number of task rows requested by number. Such a response fits in one message. */
 export const namedRowsMax = 500
 
 export interface ApiError {
   readonly error: {
-    /** Such as `not_found`: one of `apiStatus` in refusal.ts. */
+    /** A key of `apiStatus` in refusal.ts, such as `not_found`. */
     readonly code: string
-    /** What was expected, what came, what to do next. */
+    /** States the problem and, where possible, the fix. */
     readonly message: string
   }
 }
@@ -35,15 +35,15 @@ export interface NodeInfo {
   readonly peersKnown: number
   /** `staging.spool_max`; absent in older versions. */
   readonly spoolBytesMax?: number
-  /** What a task gets that takes a whole node. Absent while the scheduler does not answer. */
+  /** The size of one compute node. Absent while the scheduler is unreachable. */
   readonly node?: { readonly cores: number; readonly memoryMib: number }
-  /** Whether owners of jobs can be told of them; absent: no. */
+  /** Present if the site can send notifications to job owners. */
   readonly tellsOwners?: true
   /** All users may read all jobs: `console.others` is "all". */
   readonly showsAllJobs?: true
-  /** Why this node issues no statements, and what its operator has to do. */
+  /** Why the daemon has stopped issuing statements, and what the operator must do. */
   readonly quarantine?: string
-  /** Why the site takes no work: it was drained, or its scheduler gives no cores. */
+  /** Why the site accepts no work: it was drained, or its scheduler provides no cores. */
   readonly drained?: { readonly sinceEpochMs: number; readonly reason: string }
   readonly counters: Readonly<Record<string, number>>
 }
@@ -51,9 +51,9 @@ export interface NodeInfo {
 export interface SubmitResponse {
   readonly job: string
   readonly already: boolean
-  /** The job is accepted, but no known site can run it. */
+  /** The job was accepted, but no known site can run it. */
   readonly obstacle?: Obstacle
-  /** What pays for the job; absent: nothing limits it but its own budget. */
+  /** The allowance that pays for the job. Absent if only the job's budget limits it. */
   readonly allowance?: AllowanceRow
 }
 
@@ -74,29 +74,29 @@ export interface JobSummary {
   readonly name: string
   readonly user: string
   readonly state: JobStateName
-  /** One sentence: why it is in this state, and what it waits for. */
+  /** One sentence that explains the state and what the job is waiting for. */
   readonly note: string
   /** The note only repeats the counts in `tasks`. */
   readonly noteRepeatsCounts?: true
-  /** Why tasks that no site has are waiting, as a code. Absent: none are. */
+  /** Reason code for the unplaced tasks. Absent if there are none. */
   readonly wait?: Wait
   readonly submittedEpochMs: number
   readonly endedEpochMs?: number
   readonly tasks: TaskCounts
-  /** What was accepted and what is still held, in microcredits. */
+  /** Microcredits accepted so far. `held` is the amount still reserved. */
   readonly spent: string
-  /** The part of the job's cost that was refunded; absent: none. */
+  /** The refunded part of the job's cost. Absent if there is none. */
   readonly refunded?: string
   readonly held: string
   readonly sites: readonly string[]
-  /** Of the home; absent when the job names none. */
+  /** The queue at the home. Absent if the job specifies none. */
   readonly queue?: string
   readonly project?: string
-  /** What pays for the job, when that is nearly spent and the job is open. */
+  /** The allowance that pays for the job, if it is nearly exhausted and the job is open. */
   readonly allowance?: AllowanceRow
-  /** The number of tasks that left files which were not returned; absent: none. */
+  /** Number of tasks with output files that were not returned. Absent if there are none. */
   readonly tasksIncomplete?: number
-  /** The caller cannot control it. */
+  /** The job belongs to another user, and the caller cannot control it. */
   readonly isOthers?: true
 }
 
@@ -126,15 +126,15 @@ export interface TaskRow {
   readonly site: string
   readonly contract: string
   readonly exitCode?: number
-  /** Why it failed, as a code. `detail` is the text for users. */
+  /** Reason code of the failure. `detail` is the message for users. */
   readonly reason?: TaskReason
   readonly detail?: string
   readonly startedEpochMs?: number
   readonly endedEpochMs?: number
-  /** What it used, where its site has measured it. */
+  /** Resource usage, if the host measured it. */
   readonly cpuMs?: number
   readonly memoryBytesPeak?: number
-  /** How often it was requeued with its files; absent: never. */
+  /** Number of times that the task was requeued with its files. Absent if never. */
   readonly restarts?: number
 }
 
@@ -152,17 +152,17 @@ export const taskStates = [
 
 export interface TasksPage {
   readonly rows: readonly TaskRow[]
-  /** `from` of the next page; absent: there is none. */
+  /** `from` of the next page. Absent on the last page. */
   readonly next?: number
 }
 
-/** Of the tasks that have ended and whose processor time was measured. */
+/** Resource usage of the finished tasks whose CPU time was measured. */
 export interface UsedRow {
   readonly tasks: number
   readonly cpuMs: number
-  /** What their cores could have given while they ran. */
+  /** CPU time that their cores could have provided while they ran. */
   readonly cpuMsMax: number
-  /** Of the task that had most; 0: measured of none. */
+  /** Highest peak of any task; 0 if none was measured. */
   readonly memoryBytesPeak: number
 }
 
@@ -189,39 +189,39 @@ export interface JobDetail extends JobSummary {
   readonly inputsBytes: number
   readonly outputs: readonly string[]
   readonly requirements: string
-  /** The numbers of its tasks, as ranges. */
+  /** Task numbers, as ranges. */
   readonly taskNumbers: string
-  /** Every task has ended, and has started, by then. */
+  /** Time by which every task must have finished. `startByEpochMs` is the same for starting. */
   readonly deadlineEpochMs?: number
   readonly startByEpochMs?: number
-  /** The job is at no more sites at a time. */
+  /** Maximum number of sites that run the job at one time. */
   readonly sitesMax?: number
-  /** The most that a bid may ask, in microcredits. */
+  /** Maximum prices that a bid may ask, in microcredits. */
   readonly atMost?: {
     readonly [category in 'task' | 'core_hour' | 'gib_hour' | 'gpu_hour']?: string
   }
-  /** At most 200 that are not waiting, the failed ones first. With ?tasks=RANGES at most 500. */
+  /** At most 200 non-waiting tasks, failed ones first; at most 500 with ?tasks=RANGES. */
   readonly taskRows: readonly TaskRow[]
   /** The causes of the failed tasks among the rows. Only for callers that may read the logs. */
   readonly failures?: readonly FailureGroup[]
   readonly contracts: readonly ContractRow[]
-  /** Absent: nothing is known yet. */
+  /** Absent until usage has been measured. */
   readonly used?: UsedRow
-  /** When it is done and what it has cost then, if it goes on so; absent: nobody can know. */
+  /** Estimated completion time and final cost at the current rate. Absent if unknown. */
   readonly endsAboutEpochMs?: number
   readonly costsAbout?: string
-  /** Held by its owner, as ranges; absent: none. */
+  /** Tasks under a job hold by the owner, as ranges. Absent if there are none. */
   readonly heldTasks?: string
-  /** Where its script wants standard output and error; absent without a dialect. */
+  /** Where the script's directives send standard output and error. Absent without a dialect. */
   readonly streams?: {
     readonly dialect: 'slurm' | 'pbs' | 'torque' | 'lsf' | 'grid_engine'
     readonly array: boolean
-    /** Patterns of the dialect; '' = by default. */
+    /** File name patterns of the dialect; '' for the default. */
     readonly out: string
     readonly error: string
     readonly join: boolean
   }
-  /** The latest requests about it, oldest first. */
+  /** The most recent control commands for the job, oldest first. */
   readonly asked?: readonly AskedRow[]
   readonly givenBack?: readonly GivenBackRow[]
   /** The files that the first of `tasksIncomplete` did not return. */
@@ -236,7 +236,7 @@ export interface FailureGroup {
   readonly tasks: string
   readonly count: number
   readonly first: TaskRow
-  /** Of the first task. Absent: it printed nothing, or its output is not at the home. */
+  /** From the first task. Absent if it printed nothing, or if its output is not at the home. */
   readonly tail?: LogTail
 }
 
@@ -246,27 +246,27 @@ export interface LogTail {
   readonly lines: readonly string[]
 }
 
-/** A site that did not start tasks of the job, or stopped them; the newest last. */
+/** A site that returned or stopped tasks of the job, newest last. `words` is the reason. */
 export interface GivenBackRow {
   readonly site: string
   readonly epochMs: number
   readonly words: string
 }
 
-/** A request about a job, with the answers of its hosts. */
+/** A control command for a job, with the responses of its hosts. `words` is a host's message. */
 export interface AskedRow {
   readonly verb: string
   readonly nonce: string
-  /** '' for all of them. */
+  /** '' for all tasks. */
   readonly tasks: string
   readonly epochMs: number
   readonly detail: string
-  /** Who asked, if that was not the owner. */
+  /** The operator who issued the command, if the owner did not. */
   readonly operator?: string
   readonly sites: readonly {
     readonly site: string
     readonly tasks: string
-    /** sent: not answered yet; void: the tasks had ended before. */
+    /** `sent`: no response yet. `void`: the tasks had already finished. */
     readonly state: 'sent' | 'done' | 'refused' | 'void'
     readonly words: string
   }[]
@@ -275,14 +275,14 @@ export interface AskedRow {
 export interface WhyRow {
   readonly site: string
   readonly verdict: 'bid' | 'refused' | 'unfit' | 'silent' | 'not_asked' | 'late'
-  /** Code and sentence. A bid has them if a wish of the job rules it out. */
+  /** Reason code and message. A bid has them if a constraint of the job excludes it. */
   readonly reason?: string
   readonly detail?: string
   readonly slots?: number
   readonly queueSlots?: number
   readonly startInSeconds?: number
   readonly completionInSeconds?: number
-  /** Estimated price of one task running its whole walltime, and the cap. */
+  /** Estimated price of one task at its full walltime, which is also the cap. */
   readonly taskPrice?: string
   readonly awardedTasks?: number
   readonly rank?: number
@@ -299,9 +299,9 @@ export interface WhyResponse {
     readonly closedEpochMs?: number
     readonly policy: string
     readonly rows: readonly WhyRow[]
-    /** Of very many sites: those that cannot win and are not in `rows`, by their reasons. */
+    /** Counts by reason of the sites that cannot win and are omitted from long `rows`. */
     readonly unnamed?: readonly { readonly reason: string; readonly sites: number }[]
-    /** To whom other policies would have given the same tasks, if to others. */
+    /** The sites to which other policies would have awarded the same tasks, where they differ. */
     readonly otherPolicies?: readonly {
       readonly policy: string
       readonly sites: readonly { readonly site: string; readonly tasks: number }[]
@@ -309,7 +309,7 @@ export interface WhyResponse {
   }[]
 }
 
-/** What `--wait` shows. Each event has all that its line needs. */
+/** The events that `--wait` prints. Each contains all the data for its line. */
 export type JobEvent =
   | { readonly kind: 'state'; readonly summary: JobSummary }
   | {
@@ -328,13 +328,13 @@ export type JobEvent =
   | { readonly kind: 'end'; readonly summary: JobSummary }
 
 export interface ResultFile {
-  /** `TASK/path` for an array, `path` for a single job; stdout and stderr are among them. */
+  /** `TASK/path` for an array, `path` for a single job. Includes stdout and stderr. */
   readonly path: string
   readonly sizeBytes: number
   readonly executable: boolean
-  /** Absent: its host has not sent it. */
+  /** Absent if the host did not send it. */
   readonly modifiedEpochUs?: number
-  /** An empty folder. */
+  /** The entry is an empty directory. */
   readonly directory?: boolean
 }
 
@@ -342,7 +342,7 @@ export interface OfferRow {
   readonly site: string
   readonly own: boolean
   readonly up: boolean
-  /** There is proof that it lied: it is not asked for bids. */
+  /** There is evidence that the site misbehaved, so it is not invited to bid. */
   readonly frozen?: true
   readonly coresTotal: number
   readonly coresFree: number
@@ -357,57 +357,60 @@ export interface OfferRow {
   readonly tasksRunning: number
   readonly coresPerTaskMax: number
   readonly memoryMibPerTaskMax: number
-  /** The limit for the results of one task; absent at released sites. */
+  /** Size limit for the results of one task. Absent at older sites. */
   readonly resultsMibMax?: number
   readonly walltimeSecondsMax: number
-  /** No jobs of other sites run there before; left out while they may. */
+  /** When guest jobs may next run there. Absent while they may run. */
   readonly guestsFromEpochMs?: number
-  /** What one task can have together; left out where it can have the largest of each. */
+  /** The largest resource combinations for one task. Absent if all maxima can be combined. */
   readonly largest?: readonly {
     readonly cores: number
     readonly memoryMib: number
     readonly walltimeSeconds: number
   }[]
   readonly speedPermille: number
-  /** Microcredits: posted rates. */
+  /** Posted rates, in microcredits. */
   readonly rateTask: string
   readonly rateCoreHour: string
   readonly rateGibHour: string
-  /** What it asks now, in thousandths of the posted rates: more when it is loaded. */
+  /** Current price factor, in thousandths of the posted rates. It rises with the load. */
   readonly factorPermille: number
-  /** What a small task of this site pays there now; of this site, what others pay. */
+  /**
+   * Current core-hour price there for a small task from this site. In this site's own row, the
+   * price for other sites.
+   */
   readonly askedCoreHour: string
-  /** Of the last row of its price list; left out at older sites, as is the list. */
+  /** From the last row of the price list. Absent at older sites, as is the list. */
   readonly rateGpuHour?: string
   readonly prices?: readonly PriceRowResponse[]
   readonly scheduler: string
   readonly attributes: Readonly<Record<string, string | number>>
   readonly sequence: number
   readonly expiresInSeconds: number
-  /** Of this site only: why its scheduler gives less than was set up, or nothing. */
+  /** Only for this site: why its scheduler provides less capacity than configured, or none. */
   readonly reasons?: readonly string[]
 }
 
-/** A proof that a site lied. */
+/** Evidence that a site misbehaved. */
 export interface EvidenceRow {
   /** Hash of the document, 64 hexadecimal digits. */
   readonly id: string
   readonly accused: string
-  /** Of the accused's log. */
+  /** Epoch of the accused site's log. */
   readonly epoch: number
   readonly kind: string
-  /** One sentence. */
+  /** A one-sentence description. */
   readonly what: string
-  /** The site that showed it; '' when this node found it itself. */
+  /** The site that provided the evidence; '' if this site detected it. */
   readonly from: string
   readonly epochMs: number
-  /** Our own statement about it; '' when there is none. */
+  /** This site's statement about the evidence; '' if there is none. */
   readonly sid: string
-  /** The accused gets no new credit here. */
+  /** The accused site gets no new credit here. */
   readonly frozen: boolean
 }
 
-/** The exact text of the document, as others check it. */
+/** The exact text of an evidence document, as third parties verify it. */
 export interface EvidenceDocument {
   readonly id: string
   readonly document: string
@@ -418,25 +421,28 @@ export interface PeerRow {
   readonly state: 'up' | 'idle' | 'down'
   readonly addresses: readonly string[]
   readonly admittedBy: string
-  /** Absent if the site was not linked since the start, or is too old to send it. */
+  /** Absent if the site has not been linked since startup, or is too old to send its version. */
   readonly version?: string
   readonly offerAgeSeconds?: number
-  /** Microcredits: what it may owe us, and what we may owe it. */
+  /** Credit limits in microcredits: how much the peer may owe this site, and the reverse. */
   readonly creditGiven: string
   readonly creditReceived: string
   readonly balance: string
   /** Statements not yet acknowledged by the peer. */
   readonly undelivered: number
-  /** It has shown others a head of its log, and has not proven in time that ours fits to it. */
+  /**
+   * The peer showed other sites a head of its log, and did not prove in time that it is consistent
+   * with the head stored here.
+   */
   readonly challenged?: true
-  /** There is proof that it lied, and it got no new credit here since. */
+  /** There is evidence that the peer misbehaved, and it has not been given new credit since. */
   readonly frozen?: true
-  /** It is away, and an operator has taken its credit here: it is not waited for. */
+  /** The peer is unreachable and an operator revoked its credit, so it is not waited for. */
   readonly closed?: true
-  /** It gets no work and no credit, even if it connects. Such a site is `closed`, too. */
+  /** The peer gets no work and no credit, even if it connects. A retired site is also `closed`. */
   readonly retired?: true
   readonly trouble?: string
-  /** The code of `trouble`, and its text without the command to run. */
+  /** The reason code of `trouble`, and its message without the suggested command. */
   readonly problem?: {
     readonly reason: 'link' | 'epoch' | 'claim' | 'clock'
     readonly text: string
@@ -447,9 +453,9 @@ export interface FederationResponse {
   readonly federation: string
   readonly name: string
   readonly founder: string
-  /** Of this site's ledger. */
+  /** Number of entries in the local ledger. */
   readonly entries: number
-  /** Absent while none was set. */
+  /** Absent until a policy is set. */
   readonly policy?: {
     readonly version: number
     readonly witnesses: readonly string[]
@@ -462,20 +468,20 @@ export interface FederationResponse {
     readonly grantee: string
     readonly authority: string
     readonly amount: string
-    /** At the grantee only. */
+    /** Present only at the grantee. */
     readonly held?: string
     readonly spent?: string
     readonly free?: string
     readonly startsEpochMs: number
     readonly untilEpochMs: number
   }[]
-  /** The newest head of this ledger that each witness has signed. */
+  /** The newest head of the local ledger that each witness has cosigned. */
   readonly cosigned: readonly {
     readonly site: string
     readonly size: number
     readonly seconds: number
   }[]
-  /** Heads of other ledgers that this site has signed. */
+  /** Heads of other ledgers that this site has cosigned. */
   readonly held: readonly {
     readonly site: string
     readonly origin: string
@@ -484,7 +490,7 @@ export interface FederationResponse {
   }[]
 }
 
-/** The body of a signed request note (kind `request`, key of the job's owner). */
+/** The body of a signed request note (kind `request`, signed with the key of the job's owner). */
 export interface SignedRequest {
   readonly verb: 'cancel'
   readonly job: string

@@ -1,4 +1,4 @@
-// Types of the answers of the local API about the site's ledger.
+// Response types of the local API for the site's ledger.
 
 export interface LedgerSummary {
   readonly site: string
@@ -7,7 +7,7 @@ export interface LedgerSummary {
   readonly rootHash: string
   readonly pairs: readonly {
     readonly site: string
-    /** Signed: positive = the peer owes us. */
+    /** Positive if the peer owes this site, negative if this site owes the peer. */
     readonly balance: string
     readonly weOweLimit: string
     readonly theyOweLimit: string
@@ -28,20 +28,20 @@ export interface LedgerEntryRow {
   readonly body: Readonly<Record<string, unknown>>
 }
 
-/** Entries, the newest first. */
+/** A page of entries, newest first. */
 export interface EntriesPage {
   readonly rows: readonly LedgerEntryRow[]
-  /** `until` of the next page; absent: there is none. */
+  /** `until` of the next page. Absent on the last page. */
   readonly next?: number
 }
 
-/** An entry of the log, in the exact text that was signed. */
+/** A ledger entry, as the exact text that was signed. */
 export interface LedgerNote {
   readonly index: number
   readonly note: string
 }
 
-/** Something on the ledger that waits for a decision. */
+/** A ledger item that awaits a decision. */
 export interface OpenRow {
   readonly kind: 'hold' | 'claim' | 'dispute' | 'proposal' | 'payment'
   readonly sid: string
@@ -52,9 +52,12 @@ export interface OpenRow {
   readonly amount: string
   readonly claimed: string
   readonly accepted: string
-  /** The host's final claim. */
+  /** Amount of the host's final claim. */
   readonly asks: string
-  /** What the reports of the host bear out of it; of own holds that are followed here. */
+  /**
+   * The part of the claim that the host's reports support. Only for this site's credit holds that
+   * are still tracked.
+   */
   readonly reported?: string
   /** The date in the statement. */
   readonly sinceEpochMs: number
@@ -62,35 +65,35 @@ export interface OpenRow {
   readonly pastDue: boolean
   readonly detail: string
   readonly payment?: { readonly debtor: string; readonly reference: string }
-  /** Words that complete the command `gridnode ledger`. */
+  /** Suggested actions, each as the arguments of a `gridnode ledger` command. */
   readonly todo: readonly string[]
 }
 
-export interface SpokenResponse {
-  /** The new statements; empty if they had been issued before. */
+/** The result of an operator's request to issue statements. */ export interface SpokenResponse {
+  /** The new statements. Empty if they had already been issued. */
   readonly sids: readonly string[]
   readonly detail: string
-  /** A signed text to pass on by hand; '' when there is none. */
+  /** A signed text to deliver manually; '' if there is none. */
   readonly note: string
-  /** What is still open, and why. */
+  /** The items that remain open, with the reason. */
   readonly left: readonly string[]
 }
 
-/** What a site would say if it were asked to now. */
+/** A preview of the statements that a request would issue now. */
 export interface DraftedResponse {
-  /** In one sentence what comes of it. */
+  /** One sentence that describes the effect. */
   readonly detail: string
-  /** Without the signature; empty if they had been issued before. */
+  /** Without signatures. Empty if they have already been issued. */
   readonly statements: readonly LedgerEntryRow[]
   readonly left: readonly string[]
 }
 
 export interface ReceiptResponse {
   readonly sid: string
-  /** In our own log. */
+  /** Index in the local log. */
   readonly index: number
   readonly kind: string
-  /** The site whose log has it, and its place there. */
+  /** The site whose log includes the statement, and the index there. */
   readonly site: string
   readonly siteIndex: number
   /** The statement, as it was signed. */
@@ -99,13 +102,13 @@ export interface ReceiptResponse {
   readonly proof: string
 }
 
-/** A key by its name in signed notes, hexadecimal. */
+/** A hexadecimal public key with its name in signed notes. */
 export interface NamedKey {
   readonly name: string
   readonly publicKey: string
 }
 
-/** A place in a site's log, with what proves it (C2SP tlog-proof). */
+/** A position in a site's log with its inclusion proof (C2SP tlog-proof). */
 export interface ProvenPlace {
   readonly site: string
   readonly index: number
@@ -113,12 +116,12 @@ export interface ProvenPlace {
   readonly log: NamedKey
 }
 
-/** What anybody needs to check an entry. */
+/** Everything needed to verify an entry independently. */
 export interface EntryProof {
   readonly note: string
   readonly signer: NamedKey
   readonly here: ProvenPlace
-  /** At the addressee, for what this site has said and a receipt is kept of. */
+  /** Inclusion in the recipient's log. Only for statements of this site with a stored receipt. */
   readonly there?: ProvenPlace
 }
 
@@ -127,14 +130,14 @@ export interface DigestResponse {
   readonly sid: string
   readonly count: number
   readonly root: string
-  /** Canonical texts, in the order of the tree, each with its path of hexadecimal hashes. */
+  /** Canonical records in tree order, each with its inclusion proof as hexadecimal hashes. */
   readonly records: readonly { readonly record: string; readonly proof: readonly string[] }[]
 }
 
 export interface DocumentsResponse {
-  /** Lines of a file of documents. */
+  /** The lines of a documents file. */
   readonly lines: readonly string[]
-  /** One sentence for each document that is gone. */
+  /** One message for each document that is no longer stored. */
   readonly missing: readonly string[]
 }
 
@@ -145,20 +148,20 @@ export interface SnapshotResponse {
 }
 
 export interface PruneResponse {
-  /** The first entry that stays. */
+  /** Index of the first retained entry. */
   readonly below: number
 }
 
 export interface PairResponse {
   readonly site: string
-  /** The log that it writes now, and the key of its heads, hexadecimal. */
+  /** The origin of the site's current log, and the hexadecimal key that signs its heads. */
   readonly origin: string
   readonly logKey: string
-  /** The newest head of it that we have cosigned, if any. */
+  /** The newest head of that log that this site has cosigned, if any. */
   readonly head?: { readonly size: number; readonly root: string }
-  /** The newest reconciliation: its agreement's place in our own log. */
+  /** The newest reconciliation, with the index of its agreement in the local log. */
   readonly reconciled?: { readonly sid: string; readonly index: number }
-  /** The number of entries of our own log. */
+  /** Number of entries in the local log. */
   readonly entries: number
 }
 

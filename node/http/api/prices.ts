@@ -1,17 +1,17 @@
-// Types of the local API for price lists. Amounts are microcredits as texts.
+// Response types of the local API for price lists. Amounts are microcredits as decimal strings.
 
 import type { PriceTerms } from '../../../protocol/accounting/price-list.ts'
 import type { OffsetChange } from '../../../protocol/rules/jobs/hours.ts'
 
 export interface PriceRowResponse extends PriceTerms {
   readonly name: string
-  /** Such as `mon-fri 18:00-08:00`; empty: always. */
+  /** For example `mon-fri 18:00-08:00`. Empty means always. */
   readonly hours: readonly string[]
   readonly task: string
   readonly coreHour: string
   readonly gibHour: string
   readonly gpuHour: string
-  /** So many thousandths of that when the site is full. */
+  /** Price factor at full load, in thousandths. */
   readonly factorPermilleMax: number
 }
 
@@ -19,30 +19,33 @@ export interface PricesResponse {
   readonly site: string
   readonly own: boolean
   readonly epochMs: number
-  /** East of Greenwich, at present. Left out by an older site, which has no list. */
+  /** Current offset east of UTC. Absent for an older site, which has no price list. */
   readonly offsetMinutes?: number
-  /** Such as `Europe/Berlin`; absent: the offset is fixed. */
+  /** For example `Europe/Berlin`. Absent if the offset is fixed. */
   readonly timeZone?: string
-  /** The next changes of the offset. */
+  /** Upcoming changes of the offset. */
   readonly offsetChanges?: readonly OffsetChange[]
-  /** What a small task pays now: of this site, or at this site one of others. */
+  /** Current price for a small task from this site. In this site's own list, for a guest task. */
   readonly now: {
     readonly row: string
     readonly coreHour: string
-    /** That, with the factor for the load. */
+    /** `coreHour` multiplied by the load factor. */
     readonly askedCoreHour: string
     readonly factorPermille: number
-    /** The site's bidding program has set the factor, not its load. */
+    /** The factor was set by the site's pricing program, not by its load. */
     readonly factorByProgram?: true
   }
-  /** When jobs of other sites may run there, now or next, and on how many cores. */
+  /** The current or next period in which guest jobs may run there, and their core limit. */
   readonly guests?: {
     readonly fromEpochMs: number
     readonly untilEpochMs?: number
     readonly cores?: number
   }
-  /** Of this site only: why its scheduler gives less than was set up, such as a queue of a row. */
+  /**
+   * Only for this site: why its scheduler provides less than configured, such as a problem with a
+   * row's queue.
+   */
   readonly reasons?: readonly string[]
-  /** The first that matches counts; the last one is for all else. */
+  /** The first matching row applies. The last row is the fallback. */
   readonly rows: readonly PriceRowResponse[]
 }

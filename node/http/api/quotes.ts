@@ -1,54 +1,62 @@
-// Types of the answers of the local API about what a job would cost.
+// Response types of the local API for quotes.
 
 import type { WhyResponse, WhyRow } from './jobs.ts'
 
 export interface PlanRow {
-  /** From 1 on: how it is taken. */
+  /** The number by which the user selects the plan, starting at 1. */
   readonly number: number
   readonly sites: readonly { readonly site: string; readonly tasks: number }[]
-  /** When the first task starts at the latest. */
+  /** Latest start time of the first task. */
   readonly startsEpochMs: number
-  /** When the last task has ended, if each takes its whole walltime. */
+  /** When the last task finishes, if every task uses its full walltime. */
   readonly doneEpochMs: number
-  /** Microcredits. */
+  /** Maximum cost, in microcredits. */
   readonly atMost: string
-  /** If tasks run as long as earlier ones of this name; absent: too few are known. */
+  /**
+   * Expected cost if tasks run as long as earlier ones with this job name. Absent if too few are
+   * known.
+   */
   readonly usually?: string
-  /** Its sites would get the job if nobody chose a plan. */
+  /** This plan's sites would get the job if the user selected no plan. */
   readonly best?: true
 }
 
 export interface QuotedSite extends WhyRow {
-  /** How many of the tasks the credit there covers. */
+  /** Number of tasks that the credit at this site covers. */
   readonly tasksMax?: number
 }
 
 export interface QuoteResponse {
-  /** Under which it is kept for ten minutes. */
+  /** The key under which the quote is cached for ten minutes. */
   readonly key: string
   readonly madeEpochMs: number
   readonly tasks: number
-  /** Microcredits: the job's own, or what is left of the money that pays for it, if less. */
+  /**
+   * The job's budget, or the remainder of the allowance that pays for it if less, in microcredits.
+   */
   readonly budget: string
-  /** First those to show, the cheapest first. At most 100. */
+  /** At most 100 plans. The first `shown` are the ones to display, cheapest first. */
   readonly plans: readonly PlanRow[]
   readonly shown: number
-  /** How many there are in all. */
+  /** Total number of plans. */
   readonly all: number
   readonly sites: readonly QuotedSite[]
   readonly unnamed?: WhyResponse['rounds'][number]['unnamed']
   /**
-   * When all of it would cost at least a quarter less than the cheapest plan, by the price list of
-   * that site: about so many microcredits.
+   * A time at which, by that site's price list, the entire job would cost at least a quarter less
+   * than the cheapest plan. `about` is the estimated cost in microcredits.
    */
   readonly later?: {
     readonly site: string
     readonly epochMs: number
     readonly about: string
   }
-  /** The job's begin time, if that is later. Prices are then from the price lists, at full load. */
+  /**
+   * The job's begin time, if it is in the future. Prices are then taken from the price lists at
+   * full load.
+   */
   readonly beginsEpochMs?: number
-  /** The job's queue is closed until then. */
+  /** The job's queue is closed until this time. */
   readonly queue?: { readonly name: string; readonly opensEpochMs: number }
 }
 
@@ -64,9 +72,9 @@ export interface PreflightNote {
   readonly text: string
 }
 
-/** What the site's config means for a job that is about to be submitted. */
+/** The effect of the site's config on a job that is about to be submitted. */
 export interface PreflightResponse {
-  /** Microcredits: the job's own budget if it sets one, else its default budget. */
+  /** The job's own budget if it sets one, otherwise its default budget, in microcredits. */
   readonly budget: string
   readonly notes: readonly PreflightNote[]
 }

@@ -1,8 +1,8 @@
-// Types of the local API's responses about blocked guests and about the homes of a shared project.
+// Response types of the local API for blocked guests and the homes of a shared project.
 
 export interface BlockRow {
   readonly site: string
-  /** Absent: the whole site. */
+  /** Absent if the entire site is blocked. */
   readonly user?: string
   readonly reason: string
   readonly sinceEpochMs: number
@@ -11,9 +11,9 @@ export interface BlockRow {
 /** Amounts are microcredits. */
 export interface ProjectHomeRow {
   readonly home: string
-  /** Slices that began in these months. Absent for this site's own row. */
+  /** Total of the slices that started in these months. Absent in this site's own row. */
   readonly granted?: string
-  /** Absent: the home has not reported, because it was away or runs an older version. */
+  /** Absent if the home has not reported, because it was unreachable or runs an older version. */
   readonly spent?: string
   readonly users: readonly { readonly user: string; readonly spent: string }[]
 }

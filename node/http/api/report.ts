@@ -1,35 +1,40 @@
-// The part of the local API about what jobs have used and cost: types, no behaviour.
+// Response types of the local API for usage and cost reports.
 
 export interface ReportSumsResponse {
-  /** That have ended and had run. */
+  /** Number of tasks that ran and have finished. */
   readonly tasks: number
   readonly failed: number
   readonly coreSeconds: number
   readonly gibSeconds: number
-  /** Processor time, and the core-seconds of the tasks of which it is known; absent: of none. */
+  /**
+   * CPU time, and the core-seconds of the tasks for which it was measured. Absent if it was
+   * measured for none.
+   */
   readonly cpuSeconds?: number
   readonly measuredSeconds?: number
   readonly gpuSeconds?: number
-  /** From the submission of the job to the start of each task; of own jobs. */
+  /** Total time from job submission to the start of each task. Only for this site's jobs. */
   readonly waitedSeconds?: number
-  /** Core-seconds of tasks that have failed; absent: of none, or not known. */
+  /** Core-seconds of failed tasks. Absent if there are none or the value is unknown. */
   readonly failedSeconds?: number
-  /** Microcredits: what own jobs cost, or what jobs of others have earned. */
+  /** Cost of this site's jobs, or revenue from guest jobs, in microcredits. */
   readonly amount: string
-  /** The part of `amount` that was refunded to users; absent: none. */
+  /** The part of `amount` that was refunded to users. Absent if there is none. */
   readonly refunded?: string
-  /** Each once: in the month and at the site of the first of its tasks that had run. */
+  /** Each job is counted once, in the month and at the site of its first task that ran. */
   readonly jobs: number
 }
 
 export interface ReportRowResponse extends ReportSumsResponse {
-  /** The values of the columns. */
+  /** The values of the grouping columns. */
   readonly of: readonly string[]
-  /** By job: from the start of its first task to the end of its last; absent: not known. */
+  /**
+   * In a report by job: from the start of its first task to the end of its last. Absent if unknown.
+   */
   readonly ran?: {
     readonly startedEpochMs: number
     readonly endedEpochMs: number
-    /** Of each task. */
+    /** Cores per task. */
     readonly cores: number
   }
 }
@@ -41,9 +46,11 @@ export interface ReportResponse {
   readonly by: readonly string[]
   readonly rows: readonly ReportRowResponse[]
   readonly total: ReportSumsResponse
-  /** By job: what other jobs have used, which are too old to have rows; absent: nothing. */
+  /**
+   * In a report by job: the usage of jobs that are too old to have rows. Absent if there is none.
+   */
   readonly unlisted?: ReportSumsResponse
-  /** The first month that is kept; absent before anything has run. */
+  /** The first month with retained data. Absent if nothing has run yet. */
   readonly since?: string
 }
 

@@ -8,29 +8,32 @@ export interface AskBody {
   readonly site: string
   /** A note of kind `request`. */
   readonly note: string
-  /** Details for verbs that only read. They are not signed. */
+  /** Unsigned parameters of read-only verbs. */
   readonly args: AskArgs
 }
 
 export interface AskArgs {
-  /** Of `logs`. */
+  /** For `logs`. */
   readonly task?: number
   readonly stream?: 'stdout' | 'stderr'
-  /** Of `logs` and of a file: from which byte on. */
+  /** For `logs` and file downloads: the first byte to return. */
   readonly offset?: number
-  /** Of `fetch`: a result; absent, the list of them. */
+  /** For `fetch`: the result to return. If absent, the results are listed. */
   readonly path?: string
-  /** Of `fetch`: the list has the empty directories, too. */
+  /** For `fetch`: include empty directories in the list. */
   readonly directories?: 1
-  /** Of `list`. */
+  /** For `list`. */
   readonly state?: 'open' | 'ended' | 'all'
   readonly limit?: number
 }
 
 export type AskResponse =
-  /** JobDetail, WhyResponse, ResultFile[], JobSummary[], Located or VerbResponse, by the verb. */
+  /**
+   * JobDetail, WhyResponse, ResultFile[], JobSummary[], Located or VerbResponse, depending on the
+   * verb.
+   */
   | { readonly kind: 'value'; readonly value: unknown }
-  /** At most 256 KiB from the offset on, base64; `end`: nothing more will come. */
+  /** At most 256 KiB from the offset, in base64. `end` means that no more data will follow. */
   | { readonly kind: 'bytes'; readonly bytes: string; readonly end: boolean }
 
 export interface Located {
@@ -39,7 +42,7 @@ export interface Located {
 }
 
 export interface VerbResponse {
-  /** One sentence: what was done, and which sites were told. */
+  /** One sentence that states what was done and which sites were notified. */
   readonly detail: string
   readonly job: JobDetail
 }

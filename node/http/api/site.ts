@@ -1,12 +1,12 @@
-// Types of the answers of the local API for the site's administrator.
+// Response types of the local API for site administration.
 
-/** Keys of the config that were changed. */
+/** The config keys that changed. */
 export interface ReloadResponse {
-  /** They count now. */
+  /** Keys that are now in effect. */
   readonly live: readonly string[]
-  /** They count when the node is started again. */
+  /** Keys that take effect after a restart. */
   readonly restart: readonly string[]
-  /** Programs of the site's own, which were started anew; absent: there are none. */
+  /** Site-provided programs that were restarted. Absent if there are none. */
   readonly programs?: readonly string[]
 }
 

@@ -1,8 +1,8 @@
-// Types of the answers of the local API about the people of a site and their keys.
+// Response types of the local API for a site's users and their keys.
 
 import type { NoticeConstraints } from '../../../protocol/rules/jobs/constraints.ts'
 
-/** Of what a person is told for all jobs. */
+/** The result of removing a user. */
 export interface ForgetResponse {
   readonly detail: string
   /** The newest 100 of the user's open jobs, before any were cancelled. */
@@ -16,32 +16,32 @@ export interface ForgetResponse {
   readonly cancelled: boolean
 }
 
-export interface NoticesResponse extends NoticeConstraints {
-  /** Whether the site tells owners of their jobs at all. */
+/** A user's default notification settings. */ export interface NoticesResponse extends NoticeConstraints {
+  /** Whether the site sends job notifications at all. */
   readonly isSent: boolean
-  /** To which it sends mail; who names no address has their name in the first. */
+  /** Domains to which the site sends mail. The default address is the user name at the first. */
   readonly domains: readonly string[]
 }
 
 export interface KeyRow {
-  /** The public key in hexadecimal; of an SSH key its hash. */
+  /** The public key in hexadecimal, or the hash of an SSH key. */
   readonly key: string
   /**
-   * By what it was proven: the login of the machine, an SSH key, the administrator, or, of a
-   * browser, a key of the person.
+   * How the key was proven: by a local login, an SSH key, the administrator (`bound`), or, for a
+   * browser, another key of the user.
    */
   readonly how: 'login' | 'ssh' | 'bound' | 'browser'
   readonly about: string
   readonly sinceEpochMs: number
-  /** Of a browser, which is logged out then. */
+  /** For a browser: when its login expires. */
   readonly untilEpochMs?: number
-  /** An SSH key, which may vouch for further keys. */
+  /** Whether this is an SSH key, which may vouch for other keys. */
   readonly isSsh: boolean
 }
 
 export interface UserRow {
   readonly user: string
-  /** The number of the account of the site's machine; absent when nobody logged in there. */
+  /** The user's uid on the site's machine. Absent if no key was proven by a local login. */
   readonly account?: number
   readonly keys: readonly KeyRow[]
 }
@@ -49,35 +49,35 @@ export interface UserRow {
 export interface NonceResponse {
   readonly site: string
   readonly nonce: string
-  /** Where the user writes a file with this name. */
+  /** The directory in which the user must create a file named after the nonce. */
   readonly directory: string
 }
 
-/** What pays for jobs. Amounts are microcredits. */
+/** An allowance that pays for jobs. `gets` is the amount per period. Amounts are microcredits. */
 export interface AllowanceRow {
-  /** Of a project; absent: the person's own. */
+  /** Absent for the user's personal allowance. */
   readonly project?: string
-  /** The site that has the project's allowance; the amounts are those of its slices for us. */
+  /** The project's authority. The amounts are then those of its slices for this site. */
   readonly of?: string
   readonly gets: string
   readonly period: 'month' | 'quarter' | 'year'
   readonly spent: string
   readonly held: string
-  /** At a project's authority: its slices for other homes, which are not in `spent`. */
+  /** At a project's authority: the slices granted to other homes, which `spent` excludes. */
   readonly granted?: string
-  /** Absent: nothing is refused, because it only warns. */
+  /** Absent if exceeding the allowance only causes a warning. */
   readonly left?: string
   readonly untilEpochMs: number
   readonly beyond: 'stop' | 'slow' | 'warn'
-  /** From nine tenths on: of the allowance, or of what a project has for this person. */
+  /** Present once 90% of the allowance, or of the project's per-user limit, is spent. */
   readonly nearlySpent?: { readonly spent: string; readonly gets: string }
 }
 
 export interface ProjectRow {
   readonly project: string
-  /** Absent: nothing limits it. */
+  /** Absent if the project has no limit. */
   readonly allowance?: AllowanceRow
-  /** Who has spent how much; '' and '*' are people that are not known any more. */
+  /** Spending by user. '' and '*' stand for users who are no longer known. */
   readonly people: readonly { readonly user: string; readonly spent: string }[]
 }
 
@@ -85,8 +85,8 @@ export interface AccountResponse {
   readonly user: string
   readonly site: string
   readonly keys: readonly KeyRow[]
-  /** The projects that the user belongs to; absent: none. */
+  /** The projects that the user belongs to. Absent if there are none. */
   readonly projects?: readonly string[]
-  /** Empty where nobody's spending is limited. */
+  /** Empty if spending is not limited. */
   readonly allowances: readonly AllowanceRow[]
 }
