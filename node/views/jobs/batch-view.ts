@@ -1,7 +1,7 @@
-// Answers the batch commands: all jobs with all their tasks in one answer, and the tree that a task
-// left, from which its changes are copied back to the directory of the submission.
+// Views for the batch commands: all jobs with all their tasks in one response, and a task's output
+// tree, from which changes are copied back to the submission directory.
 //
-// Invariant: of a host's tree only the promised outputs are shown, as in job-results.ts.
+// Invariant: only the declared outputs in a host's tree are exposed, as in job-results.ts.
 
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { parseHash, type JobId } from '../../../protocol/base/ids.ts'
@@ -35,36 +35,36 @@ import { jobSummary, parkedWait, taskRow, tasksOf } from './job-view.ts'
 import { asSeen, maySee, publicTask, type Reader } from './visibility.ts'
 
 export interface BatchQuery {
-  /** Whole ids; undefined = all. */
+  /** Complete job ids; undefined selects all jobs. */
   readonly jobs: readonly string[] | undefined
   readonly state: 'open' | 'all'
   readonly user: string | undefined
   readonly limit: number
 }
 
-/** Jobs and tasks, between which others get their answers. */
-const rowsAtOnce = 200
+/** Number of job and task rows after which other requests get a turn. */
+const rowsPerBatch = 200
 
-/** An array of `BatchRow`, as JSON: the jobs that are known, the newest first. */
+/** Streams the matching jobs, newest first, as a JSON array of `BatchRow`. */
 export async function* batchText(
   tables: Tables,
   query: BatchQuery,
   reader: Reader,
 ): AsyncIterable<Uint8Array> {
-  const wanted = query.jobs && new Set<string>(query.jobs)
+  const requested = query.jobs && new Set<string>(query.jobs)
   const jobs = firstJobs(
     tables,
     0,
     query.limit,
     (job) =>
-      (wanted?.has(job.id) ?? true) &&
+      (requested?.has(job.id) ?? true) &&
       (query.state === 'all' || job.state.kind !== 'ended') &&
       (query.user === undefined || job.user === query.user) &&
       maySee(tables, job.id, reader, 'summary'),
   )
   let [texts, before, rows]: [string[], string, number] = [[], '[', 0]
   for (const { id } of jobs) {
-    // It may have been forgotten since.
+    // The job may have been purged in the meantime.
     const job = get(tables, 'jobs', id)
     if (!job) continue
     const whole = asSeen(tables, reader, batchRow(tables, job, tasksOf(tables, id)))
@@ -74,7 +74,7 @@ export async function* batchText(
     texts.push(before, JSON.stringify(row))
     before = ',\n'
     rows += 1 + row.taskRows.length
-    if (rows < rowsAtOnce) continue
+    if (rows < rowsPerBatch) continue
     yield Buffer.from(texts.join(''))
     ;[texts, rows] = [[], 0]
     await clock.sleep(0)
@@ -87,20 +87,20 @@ function batchRow(tables: Tables, job: Job, tasks: readonly HomeTask[]): BatchRo
   const placed = tasks.filter(({ state }) => state !== 'waiting')
   const all = parseRanges(document.tasks, { last: limits.taskNumberMax }) ?? []
   const unplaced = subtractRanges(all, rangesOf(placed.map(({ task }) => task)))
-  const orders = get(tables, 'jobOrders', job.id)
+  const control = get(tables, 'jobOrders', job.id)
   const dropped =
     job.state.kind === 'ended'
-      ? commonRanges(unplaced, orders?.dropped ?? [])
+      ? commonRanges(unplaced, control?.dropped ?? [])
       : subtractRanges(subtractRanges(unplaced, job.waiting), job.parked)
   const left = subtractRanges(unplaced, dropped)
-  const onHold = commonRanges(left, orders?.held ?? [])
+  const onHold = commonRanges(left, control?.held ?? [])
   const parked = subtractRanges(commonRanges(left, job.parked), onHold)
-  const released = orders?.heard.findLast(({ verb }) => verb === 'release')?.epochMs ?? 0
+  const released = control?.heard.findLast(({ verb }) => verb === 'release')?.epochMs ?? 0
   const eligibleEpochMs = Math.max(job.eligibleEpochMs ?? 0, released)
   const starts = expectedStarts(tables, placed)
   return {
     ...jobSummary(tables, job),
-    ...(parked.length > 0 && orders && { parkedWait: parkedWait(orders) }),
+    ...(parked.length > 0 && control && { parkedWait: parkedWait(control) }),
     ...(eligibleEpochMs > 0 && { eligibleEpochMs }),
     ...(starts.length > 0 && { expectedStarts: Object.fromEntries(starts) }),
     ...(document.sites.length > 0 && { allowedSites: document.sites }),
@@ -132,7 +132,7 @@ function expectedStarts(tables: Tables, tasks: readonly HomeTask[]): [string, nu
   })
 }
 
-/** Names a file's content: hashes of its chunks, hashed together. */
+/** Identifies a file's content by hashing the hashes of its chunks. */
 function digestOf(file: ManifestFile): string {
   return sha256Hex(file.chunks.join(','))
 }
@@ -148,7 +148,7 @@ export async function resultTree(
   job: JobId,
   number: number,
 ): Promise<Outcome<ResultTree, ApiRefusal>> {
-  const tree = await promisedTree(parts, job, number)
+  const tree = await declaredOutputs(parts, job, number)
   if (!tree.ok) return tree
   const { files, directories, links = [] } = tree.value
   const task = get(parts.tables, 'homeTasks', taskKey(job, number))!
@@ -196,27 +196,28 @@ export async function treeFile(
   job: JobId,
   { task, path }: { readonly task: number; readonly path: string },
 ): Promise<Outcome<FileStream, ApiRefusal>> {
-  const tree = await promisedTree(parts, job, task)
+  const tree = await declaredOutputs(parts, job, task)
   if (!tree.ok) return tree
   const file = tree.value.files.find((one) => one.path === path)
-  if (!file) return refuse({ reason: 'not_found', detail: `task ${task} left no file ${path}` })
+  if (!file)
+    return refuse({ reason: 'not_found', detail: `task ${task} has no output file ${path}` })
   return ok({ sizeBytes: file.sizeBytes, bytes: fileBytes(parts.chunks, file) })
 }
 
-async function promisedTree(
+async function declaredOutputs(
   { tables, chunks }: TreeParts,
   job: JobId,
   number: number,
 ): Promise<Outcome<Manifest, ApiRefusal>> {
   const task = get(tables, 'homeTasks', taskKey(job, number))
   const { document } = get(tables, 'jobNotes', job)!
-  const over = task && ['done', 'failed', 'cancelled'].includes(task.state)
-  if (!over) {
-    return refuse({ reason: 'conflict', detail: `task ${number} of job ${job} has not ended` })
+  const isFinished = task && ['done', 'failed', 'cancelled'].includes(task.state)
+  if (!isFinished) {
+    return refuse({ reason: 'conflict', detail: `task ${number} of job ${job} has not finished` })
   }
   const tree = parseHash(task.report?.tree ?? '')
   if (!tree) {
-    return refuse({ reason: 'not_found', detail: `task ${number} of job ${job} left no results` })
+    return refuse({ reason: 'not_found', detail: `task ${number} of job ${job} has no results` })
   }
   return ok(ownersResults(document, (await loadTree(chunks, tree)).manifest))
 }

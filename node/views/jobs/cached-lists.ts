@@ -1,8 +1,8 @@
-// Lists of jobs as open pages of the console show them: whose, of what name, sorted by what. A list
-// is made when it is first asked for. Afterwards it takes over the jobs that were written since its
-// last answer, so that 20 open pages cost what has changed, and not all jobs at each change.
+// Caches the job lists that console pages display, by owner, name, filter and sort order. A list is
+// built on first use and then updated with the jobs written since its last use, so the cost of open
+// pages depends on the changes rather than on the number of jobs.
 //
-// Invariant: a list has what a look at all records would find, in the same order.
+// Invariant: a list equals the result of a full scan, in the same order.
 
 import { compareBytes } from '../../../protocol/base/ids.ts'
 import { likeName } from '../../../protocol/base/name-pattern.ts'
@@ -20,57 +20,60 @@ type Order = (a: Job, b: Job) => number
 const newestFirst: Order = (a, b) =>
   b.submittedEpochMs - a.submittedEpochMs || compareBytes(a.id, b.id)
 
-/** What jobs are sorted by; with `-` before it the other way round. */
-const orders: Readonly<Record<string, Order>> = {
+/** Sort keys. A leading `-` reverses the order. */
+const sortOrders: Readonly<Record<string, Order>> = {
   name: (a, b) => compareBytes(a.name, b.name),
   user: (a, b) => compareBytes(a.user, b.user),
   tasks: (a, b) => b.total - a.total,
   cost: (a, b) => (a.spent === b.spent ? 0 : a.spent < b.spent ? 1 : -1),
   age: (a, b) => b.submittedEpochMs - a.submittedEpochMs,
 }
-export const jobSorts = Object.keys(orders).flatMap((name) => [name, `-${name}`])
+export const jobSorts = Object.keys(sortOrders).flatMap((name) => [name, `-${name}`])
 
 export interface JobsMeant {
-  /** Jobs of the person with this key; undefined: of all. */
+  /** Selects the jobs of the user with this key; undefined selects all. */
   readonly key: string | undefined
-  /** With * and ?, or a part of the name. */
+  /** A pattern with * and ?, or a substring of the name. */
   readonly like?: string | undefined
-  /** By state, site and the like. */
+  /** A filter by state, site and other fields. */
   readonly filter?:
     | {
-        /** Tells it from others. */
+        /** Identifies the filter in the cache key. */
         readonly text: string
         readonly fits: (job: Job) => boolean
       }
     | undefined
-  /** Undefined: the newest first. */
+  /** Defaults to newest first. */
   readonly sort?: string | undefined
 }
 
 export interface KeptLists {
-  /** Before the writes are applied to the tables. */
+  /** Must be called before the writes are applied to the tables. */
   writing(writes: readonly Write[]): void
-  /** Good until the next write. */
-  of(meant: JobsMeant): JobsByKind
+  /** The result is valid until the next write. */
+  of(selection: JobsMeant): JobsByKind
 }
 
-interface Kept {
-  /** The first of the `written` that it has not taken over. */
+interface CachedList {
+  /** Position of the first entry of `written` that has not been applied to this list. */
   at: number
   readonly jobs: Record<JobKind, Job[]>
 }
 
 const listsMax = 64
-/** Jobs that were written; whoever asks later than that gets a new list. */
+/** Maximum length of the change journal. A list that falls further behind is rebuilt. */
 const writtenMax = 4_096
 
 export function openKeptLists(tables: Tables): KeptLists {
-  const lists = new Map<string, Kept>()
-  /** Jobs as they were before they were written, from number `first` on. */
+  const lists = new Map<string, CachedList>()
+  /** The change journal: jobs as they were before each write, starting at position `first`. */
   const written: { readonly id: string; readonly old: Job | undefined }[] = []
   let first = 0
-  /** Written since the last answer: a job of many tasks is written again and again. */
-  const lately = new Set<string>()
+  /**
+   * Jobs written since the last query. A job with many tasks is written repeatedly, but journaled
+   * once.
+   */
+  const recent = new Set<string>()
   const ownersKnown = new Map<string, ReadonlySet<string>>()
 
   const ownersWith = (key: string): ReadonlySet<string> => {
@@ -84,19 +87,23 @@ export function openKeptLists(tables: Tables): KeptLists {
     return owners
   }
 
-  const takeOver = ({ at, jobs }: Kept, order: Order, isMeant: (job: Job) => boolean): void => {
+  const applyChanges = (
+    { at, jobs }: CachedList,
+    order: Order,
+    isSelected: (job: Job) => boolean,
+  ): void => {
     const before = new Map<string, Job | undefined>()
     for (const { id, old } of written.slice(at - first)) if (!before.has(id)) before.set(id, old)
     for (const [id, old] of before) {
       if (old) {
         const list = jobs[kindOf(old)]
-        const place = placeOf(list, old, order)
-        if (list[place]?.id === id) list.splice(place, 1)
+        const position = sortedIndex(list, old, order)
+        if (list[position]?.id === id) list.splice(position, 1)
       }
       const job = get(tables, 'jobs', id)
-      if (!job || !isMeant(job)) continue
+      if (!job || !isSelected(job)) continue
       const list = jobs[kindOf(job)]
-      list.splice(placeOf(list, job, order), 0, job)
+      list.splice(sortedIndex(list, job, order), 0, job)
     }
   }
 
@@ -105,8 +112,8 @@ export function openKeptLists(tables: Tables): KeptLists {
       for (const write of writes) {
         if (write.table === 'keys') ownersKnown.clear()
         const id = lists.size === 0 ? undefined : jobOf(tables, write)
-        if (id === undefined || lately.has(id)) continue
-        lately.add(id)
+        if (id === undefined || recent.has(id)) continue
+        recent.add(id)
         written.push({ id, old: get(tables, 'jobs', id) })
       }
       if (written.length <= writtenMax) return
@@ -119,15 +126,15 @@ export function openKeptLists(tables: Tables): KeptLists {
       const name = JSON.stringify([sort, like, owners && [...owners], filter?.text])
       const order = orderOf(sort)
       const pattern = like === undefined || /[*?]/.test(like) ? like : `*${like}*`
-      const isMeant = (job: Job): boolean =>
+      const isSelected = (job: Job): boolean =>
         (pattern === undefined || likeName(pattern, job.name)) &&
         (!owners || owners.has(get(tables, 'jobNotes', job.id)?.document.key ?? '')) &&
         (!filter || filter.fits(job))
-      let kept = lists.get(name)
-      if (kept) takeOver(kept, order, isMeant)
+      let cached = lists.get(name)
+      if (cached) applyChanges(cached, order, isSelected)
       else {
         const all = [...(tables.get('jobs') ?? new Map<string, unknown>()).values()] as Job[]
-        const byKind = Map.groupBy(all.filter(isMeant).sort(order), kindOf)
+        const byKind = Map.groupBy(all.filter(isSelected).sort(order), kindOf)
         const of = (kind: JobKind): Job[] => byKind.get(kind) ?? []
         const jobs = {
           open: of('open'),
@@ -135,20 +142,20 @@ export function openKeptLists(tables: Tables): KeptLists {
           done: of('done'),
           cancelled: of('cancelled'),
         }
-        kept = { at: 0, jobs }
+        cached = { at: 0, jobs }
       }
-      kept.at = first + written.length
-      lately.clear()
-      // The one that was not asked for the longest stands first.
+      cached.at = first + written.length
+      recent.clear()
+      // The least recently used list is first in the map.
       lists.delete(name)
-      lists.set(name, kept)
+      lists.set(name, cached)
       if (lists.size > listsMax) lists.delete(lists.keys().next().value!)
-      return kept.jobs
+      return cached.jobs
     },
   }
 }
 
-/** Whose state, sites or queue a write may change. */
+/** Returns the job whose state, sites or queue a write may change. */
 function jobOf(tables: Tables, { table, key, value }: Write): string | undefined {
   if (table === 'jobs' || table === 'jobOrders') return key
   if (table !== 'homeContracts' && table !== 'auctions') return undefined
@@ -160,17 +167,17 @@ function kindOf({ state }: Job): JobKind {
   return state.how === 'done' || state.how === 'cancelled' ? state.how : 'failed'
 }
 
-/** No two jobs are equal in it: where they would be, the newest stands first. */
+/** Returns a total order: ties are broken by newest first. */
 function orderOf(sort = ''): Order {
-  const order = orders[sort.replace('-', '')]
+  const order = sortOrders[sort.replace('-', '')]
   if (!order) return newestFirst
   return sort.startsWith('-')
     ? (a, b) => order(b, a) || newestFirst(a, b)
     : (a, b) => order(a, b) || newestFirst(a, b)
 }
 
-/** Where a job stands in a list, or would stand. */
-function placeOf(list: readonly Job[], job: Job, order: Order): number {
+/** Returns the index at which a job is, or would be inserted, in a sorted list. */
+function sortedIndex(list: readonly Job[], job: Job, order: Order): number {
   let [low, high] = [0, list.length]
   while (low < high) {
     const middle = (low + high) >>> 1
@@ -180,21 +187,21 @@ function placeOf(list: readonly Job[], job: Job, order: Order): number {
   return low
 }
 
-/** The jobs of some kinds together, one after the other in their order. */
+/** Merges sorted job lists. */
 export function* inOrder(
   lists: readonly (readonly Job[])[],
   sort: string | undefined,
 ): Iterable<Job> {
   const order = orderOf(sort)
-  const places = lists.map(() => 0)
+  const positions = lists.map(() => 0)
   for (;;) {
     let [from, next]: [number, Job | undefined] = [0, undefined]
     for (const [at, list] of lists.entries()) {
-      const job = list[places[at]!]
+      const job = list[positions[at]!]
       if (job && (!next || order(job, next) < 0)) [from, next] = [at, job]
     }
     if (!next) return
-    places[from]!++
+    positions[from]!++
     yield next
   }
 }

@@ -1,8 +1,8 @@
-// When a job is done, and what it costs, if it goes on as it does now. Nothing is said where that
-// cannot be known: of a job of few tasks, or one that stands still.
+// Estimates a job's completion time and final cost from its current rate of progress. There is no
+// estimate for a job with few finished tasks or one that is stalled.
 //
-// Invariant: a look costs the same however many tasks there are, because only some of them are
-// read, spread over all.
+// Invariant: the cost does not depend on the number of tasks, because only an evenly spaced sample
+// is read.
 
 import type { JobId } from '../../../protocol/base/ids.ts'
 import { rangesSize, type Ranges } from '../../../protocol/base/ranges.ts'
@@ -15,12 +15,12 @@ import { numbersOf } from './job-view.ts'
 
 const readMax = 1_000
 const endedMin = 10
-/** So many ends tell the pace well enough. */
-const endsMeant = 60
+/** Number of completions that suffices to estimate the rate. */
+const rateSampleSize = 60
 
 export interface Run {
   readonly startedMs: number
-  /** Undefined while it runs. */
+  /** Undefined while the task is running. */
   readonly endedMs?: number | undefined
 }
 
@@ -30,51 +30,54 @@ export function paceOf(
   nowEpochMs: number,
 ): Pick<JobDetail, 'endsAboutEpochMs' | 'costsAbout'> {
   const { id, total, done, failed, cancelled, spent } = job
-  const over = done + failed
-  const left = total - over - cancelled
-  if (job.state.kind !== 'open' || over < endedMin || left === 0) return {}
+  const finished = done + failed
+  const left = total - finished - cancelled
+  if (job.state.kind !== 'open' || finished < endedMin || left === 0) return {}
   return {
     ...endOf(tables, id, { left: left / Math.max(1, total / readMax), nowMs: nowEpochMs }),
-    ...(spent > 0n && { costsAbout: String((spent * BigInt(over + left)) / BigInt(over)) }),
+    ...(spent > 0n && { costsAbout: String((spent * BigInt(finished + left)) / BigInt(finished)) }),
   }
 }
 
-interface Told {
+interface CachedEstimate {
   readonly atMs: number
   readonly end: Pick<JobDetail, 'endsAboutEpochMs'>
 }
 
-/** What was told lately. Open pages ask once a second, and the end is told in minutes. */
-const told = new WeakMap<Tables, Map<JobId, Told>>()
-const toldMax = 256
-const goodMs = 10_000
+/**
+ * Cache of recent estimates. Open pages poll every second, but the estimate has a resolution of
+ * minutes.
+ */
+const cache = new WeakMap<Tables, Map<JobId, CachedEstimate>>()
+const cacheSizeMax = 256
+const cacheMs = 10_000
 
 function endOf(
   tables: Tables,
   id: JobId,
   { left, nowMs }: { readonly left: number; readonly nowMs: number },
-): Told['end'] {
-  const lately = told.get(tables) ?? new Map<JobId, Told>()
-  told.set(tables, lately)
-  const known = lately.get(id)
-  if (known && Math.abs(nowMs - known.atMs) < goodMs) return known.end
+): CachedEstimate['end'] {
+  const recent = cache.get(tables) ?? new Map<JobId, CachedEstimate>()
+  cache.set(tables, recent)
+  const known = recent.get(id)
+  if (known && Math.abs(nowMs - known.atMs) < cacheMs) return known.end
   const leftMs = timeLeft(runsOf(tables, id), { left, nowMs })
   const end = leftMs === undefined ? {} : { endsAboutEpochMs: aboutTime(nowMs, leftMs) }
-  lately.delete(id)
-  lately.set(id, { atMs: nowMs, end })
-  if (lately.size > toldMax) lately.delete(lately.keys().next().value!)
+  recent.delete(id)
+  recent.set(id, { atMs: nowMs, end })
+  if (recent.size > cacheSizeMax) recent.delete(recent.keys().next().value!)
   return end
 }
 
-/** Rounded up, so that it does not flicker. */
+/** Rounds the estimate up, so that it does not flicker. */
 function aboutTime(nowEpochMs: number, leftMs: number): number {
   const stepMs = leftMs > 3_600_000 ? 600_000 : 60_000
   return Math.ceil((nowEpochMs + leftMs) / stepMs) * stepMs
 }
 
 /**
- * The work that is left, by how many ran at a time of late.
- * @param runs of all tasks, or of every n-th; `left` is then the n-th part, too
+ * Estimates the remaining time from the remaining work and the recent concurrency.
+ * @param runs all tasks, or every n-th task, in which case `left` must also be divided by n
  */
 export function timeLeft(
   runs: readonly Run[],
@@ -88,22 +91,23 @@ export function timeLeft(
   const half = ends[Math.floor(ends.length / 2)]!
   const later = runs.filter(({ endedMs = 0 }) => endedMs >= half)
   const each = later.reduce((sum, one) => sum + one.endedMs! - one.startedMs, 0) / later.length
-  // Long tasks that began together end together, too.
-  const fromMs = Math.min(nowMs - 2 * each, ends[Math.min(endsMeant, ends.length) - 1]!)
+  // Long tasks that started together also finish together, so the window spans at least two task
+  // durations.
+  const fromMs = Math.min(nowMs - 2 * each, ends[Math.min(rateSampleSize, ends.length) - 1]!)
   const ranMs = runs.reduce(
     (sum, { startedMs, endedMs = nowMs }) =>
       sum + Math.max(0, Math.min(endedMs, nowMs) - Math.max(startedMs, fromMs)),
     0,
   )
-  const atOnce = ranMs / (nowMs - fromMs)
-  if (!(atOnce > 0)) return undefined
-  const begunMs = running.reduce((sum, ms) => sum + Math.min(ms, each), 0)
-  // The last one begins when the first slot is free.
+  const concurrency = ranMs / (nowMs - fromMs)
+  if (!(concurrency > 0)) return undefined
+  const elapsedMs = running.reduce((sum, ms) => sum + Math.min(ms, each), 0)
+  // The last task starts when the first slot becomes free.
   const lastMs =
     left > running.length
       ? 2 * each - Math.min(each, Math.max(0, ...running))
       : each - Math.min(each, ...running)
-  return Math.max((left * each - begunMs) / atOnce, lastMs)
+  return Math.max((left * each - elapsedMs) / concurrency, lastMs)
 }
 
 function runsOf(tables: Tables, id: JobId): readonly Run[] {
@@ -118,9 +122,9 @@ function runsOf(tables: Tables, id: JobId): readonly Run[] {
   })
 }
 
-/** At most so many of the numbers, at equal distances. */
-export function spread(ranges: Ranges, most: number): readonly number[] {
-  const step = Math.max(1, rangesSize(ranges) / most)
+/** Returns at most `max` evenly spaced numbers from the ranges. */
+export function spread(ranges: Ranges, max: number): readonly number[] {
+  const step = Math.max(1, rangesSize(ranges) / max)
   const found: number[] = []
   let [before, next] = [0, 0]
   for (const [from, to] of ranges) {

@@ -1,5 +1,5 @@
-// What the web console shows of jobs: a page of the list with its counts, and a piece of a log that
-// waits for more.
+// Job views for the web console: a page of the job list with its counts, and log reads that wait
+// for new output.
 
 import { toBase64 } from '../../../protocol/base/crypto.ts'
 import { compareBytes } from '../../../protocol/base/ids.ts'
@@ -29,20 +29,23 @@ export interface JobsAsked extends Omit<JobsMeant, 'filter'> {
   readonly filter?: JobFilter
 }
 
-/** The counts are of all kinds that are meant, whatever kind is asked for. */
+/**
+ * Returns a page of jobs. The counts cover all kinds of the selected jobs, regardless of the
+ * requested kind.
+ */
 export function jobsPage(
   tables: Tables,
-  asked: JobsAsked & {
+  query: JobsAsked & {
     readonly skip: number
     readonly limit: number
-    /** Later jobs are counted, and in no row. */
+    /** Jobs submitted later are counted but not listed. */
     readonly until?: number | undefined
-    /** Those that the reader has before him: they stay in their places, whatever has changed. */
+    /** The jobs currently on screen. They keep their positions regardless of changes. */
     readonly shown?: readonly string[] | undefined
   },
 ): JobsPage {
-  const { skip, limit, until = Infinity, kind, sort, shown } = asked
-  const all = listsOf(tables).of(meantBy(tables, asked))
+  const { skip, limit, until = Infinity, kind, sort, shown } = query
+  const all = listsOf(tables).of(selectionOf(tables, query))
   const lists = kind === undefined ? Object.values(all) : [all[kind]]
   const found: Job[] = []
   let [left, more] = [skip, false]
@@ -68,23 +71,23 @@ export function jobsPage(
   }
 }
 
-/** What the pages of a list show; all of it when there is no `most`. */
-export function jobsInOrder(tables: Tables, asked: JobsAsked, most = Infinity): readonly Job[] {
-  const all = listsOf(tables).of(meantBy(tables, asked))
-  const lists = asked.kind === undefined ? Object.values(all) : [all[asked.kind]]
+/** Returns the jobs of all pages of a list, or only the first `max`. */
+export function jobsInOrder(tables: Tables, query: JobsAsked, max = Infinity): readonly Job[] {
+  const all = listsOf(tables).of(selectionOf(tables, query))
+  const lists = query.kind === undefined ? Object.values(all) : [all[query.kind]]
   const found: Job[] = []
-  for (const job of inOrder(lists, asked.sort)) {
-    if (found.push(job) >= most) break
+  for (const job of inOrder(lists, query.sort)) {
+    if (found.push(job) >= max) break
   }
   return found
 }
 
 const valuesMax = 200
 
-/** What the jobs of a person have in some fields, and how many have it. */
+/** Returns the distinct sites, queues and projects of a user's jobs, with their job counts. */
 export function jobValues(tables: Tables, key: string | undefined): JobValues {
   const jobs = Object.values(listsOf(tables).of({ key })).flat()
-  const choices = (field: FilterField): JobValues['site'] => {
+  const countValues = (field: FilterField): JobValues['site'] => {
     const counts = new Map<string, number>()
     for (const value of jobs.flatMap((job) => valuesOf(tables, job, field))) {
       if (value !== '') counts.set(value, (counts.get(value) ?? 0) + 1)
@@ -94,11 +97,11 @@ export function jobValues(tables: Tables, key: string | undefined): JobValues {
       .sort((a, b) => b.jobs - a.jobs || compareBytes(a.value, b.value))
       .slice(0, valuesMax)
   }
-  return { site: choices('site'), queue: choices('queue'), project: choices('project') }
+  return { site: countValues('site'), queue: countValues('queue'), project: countValues('project') }
 }
 
-function meantBy(tables: Tables, { filter, ...asked }: JobsAsked): JobsMeant {
-  return { ...asked, ...(filter && { filter: filterOf(tables, filter) }) }
+function selectionOf(tables: Tables, { filter, ...query }: JobsAsked): JobsMeant {
+  return { ...query, ...(filter && { filter: filterOf(tables, filter) }) }
 }
 
 function listsOf(tables: Tables): KeptLists {
@@ -116,33 +119,33 @@ function newerThan(until: number, jobs: readonly Job[], sort = ''): number {
 }
 
 /**
- * What a task has written from an offset on; a negative one counts from the end. Waits until there
- * is something, or the time is up.
+ * Returns a task's output from an offset, where a negative offset is relative to the end. Waits
+ * until there is output or the timeout expires.
  */
 export async function logPart(
   parts: LogParts,
-  asked: Omit<LogAsked, 'follow'> & { readonly offset: number; readonly waitSeconds: number },
+  query: Omit<LogAsked, 'follow'> & { readonly offset: number; readonly waitSeconds: number },
   signal: AbortSignal,
 ): Promise<LogPart> {
-  const task = () => get(parts.tables, 'homeTasks', taskKey(asked.job, asked.task))
+  const task = () => get(parts.tables, 'homeTasks', taskKey(query.job, query.task))
   const { state = 'waiting', tranche = '' } = task() ?? {}
-  const isOver =
+  const isFinished =
     state === 'done' ||
     state === 'failed' ||
     state === 'cancelled' ||
-    get(parts.tables, 'jobs', asked.job)?.state.kind === 'ended'
-  const follow = asked.waitSeconds > 0 && !isOver
-  const until = AbortSignal.any([signal, clock.deadline(asked.waitSeconds * 1_000 + 10_000)])
-  const soon = AbortSignal.any([signal, clock.deadline(asked.waitSeconds * 1_000)])
+    get(parts.tables, 'jobs', query.job)?.state.kind === 'ended'
+  const follow = query.waitSeconds > 0 && !isFinished
+  const until = AbortSignal.any([signal, clock.deadline(query.waitSeconds * 1_000 + 10_000)])
+  const soon = AbortSignal.any([signal, clock.deadline(query.waitSeconds * 1_000)])
   const offset =
-    asked.offset < 0 ? await lastOffset(parts, asked, -asked.offset, until) : asked.offset
-  const wanted = { ...asked, offset, follow }
-  for await (const bytes of taskLog(parts, wanted, follow ? soon : until)) {
+    query.offset < 0 ? await lastOffset(parts, query, -query.offset, until) : query.offset
+  const request = { ...query, offset, follow }
+  for await (const bytes of taskLog(parts, request, follow ? soon : until)) {
     if (bytes.length === 0) continue
-    // Another run began while this one was waited for: its first bytes are no continuation.
+    // A new run started during the wait. Its output does not continue the previous run's.
     const run = task()?.tranche ?? tranche
     if (run !== tranche) return { run, from: 0, bytes: '', end: false }
     return { run, from: offset, bytes: toBase64(bytes.subarray(0, pieceBytesMax)), end: false }
   }
-  return { run: tranche, from: offset, bytes: '', end: isOver }
+  return { run: tranche, from: offset, bytes: '', end: isFinished }
 }

@@ -22,7 +22,9 @@ const readBytesMax = 64 * 2 ** 20
 const manifestBytesPerFile = 200
 const cachedMax = 4_096
 
-/** By the hash of a result tree, so an entry never becomes stale. The console polls open jobs. */
+/**
+ * Keyed by the hash of a result tree, so an entry never becomes stale. The console polls open jobs.
+ */
 const cache = new Map<Hash, LogTail | undefined>()
 
 /** Adds `failures` for the failed tasks among the job's rows, the largest group first. */
@@ -82,7 +84,7 @@ async function cachedTail(
   return tail
 }
 
-/** The last lines that are not blank, without colours and without overwritten progress bars. */
+/** Returns the last non-blank lines, without colors and overwritten progress bars. */
 export function lastLinesOf(text: string): string[] {
   return text
     .replace(/\u001b\[[0-9;]*[mK]/g, '')

@@ -1,5 +1,5 @@
-// Collects the private documents of a job at this site, as lines of a file with which an auditor
-// can check the commitments in the ledger (protocol/rules/audit/documents.ts).
+// Collects the private documents of a job at this site, as the lines of a file with which an
+// auditor can verify the commitments in the ledger (protocol/rules/audit/documents.ts).
 
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
@@ -15,33 +15,33 @@ interface Found {
   readonly missing: string[]
 }
 
-/** `name` is a job's id or the beginning of one. */
+/** `name` is a job id or a prefix of one. */
 export async function jobDocuments(
   tables: Tables,
   store: Pick<Store, 'get'>,
   name: string,
 ): Promise<Outcome<DocumentsResponse, ApiRefusal>> {
-  const kept = sorted(tables, 'documentsKept').map(([key]) => key)
+  const stored = sorted(tables, 'documentsKept').map(([key]) => key)
   const ids = new Set<string>(
     [
       ...(tables.get('jobs')?.keys() ?? []),
       ...sorted(tables, 'hostJobs').map(([, { job }]) => job),
-      ...kept.map((key) => key.split('/')[0] ?? ''),
+      ...stored.map((key) => key.split('/')[0] ?? ''),
     ].filter((id) => id.startsWith(name)),
   )
   if (ids.size > 1) {
-    const detail = `${ids.size} jobs begin with ${name}; add digits`
+    const detail = `job id ${name} is ambiguous (${ids.size} matches); add more digits`
     return refuse({ reason: 'ambiguous', detail })
   }
   const [job] = ids
   if (job === undefined) {
-    const detail = `nothing of a job ${name} is here: it is none of this site's, or is forgotten`
+    const detail = `job ${name} not found: it is unknown at this site or has been purged`
     return refuse({ reason: 'not_found', detail })
   }
   const found: Found = { lines: new Set(), missing: [] }
   atHome(tables, job, found)
   atHost(tables, job, found)
-  for (const key of kept.filter((one) => one.startsWith(`${job}/`))) {
+  for (const key of stored.filter((one) => one.startsWith(`${job}/`))) {
     const lines = (await store.get('documentLines', key)) as readonly string[] | undefined
     for (const line of lines ?? []) found.lines.add(line)
   }
@@ -60,8 +60,8 @@ function atHome(tables: Tables, job: string, found: Found): void {
     .filter((contract) => contract.job === job && contract.sid !== '')
   if (contracts.length === 0) {
     found.missing.push(
-      `no other site ran any of job ${job}: the ledger commits to its tasks by ` +
-        'their day alone (gridnode ledger digest DAY)',
+      `job ${job} did not run at another site, so the ledger commits to its tasks only in the ` +
+        'daily digest (gridnode ledger digest DAY)',
     )
     return
   }
@@ -70,9 +70,12 @@ function atHome(tables: Tables, job: string, found: Found): void {
   for (const contract of contracts) {
     const entry = auctions.get(contract.auction)?.entries[contract.host]
     if (entry?.kind === 'bid') add(found, { kind: 'bid', note: entry.note })
-    else found.missing.push(`the bid of ${contract.host} for contract ${contract.id} is gone`)
+    else
+      found.missing.push(
+        `the bid of ${contract.host} for contract ${contract.id} is no longer stored`,
+      )
     found.missing.push(
-      `what was metered under contract ${contract.id} is ${contract.host}'s to show`,
+      `the metering records of contract ${contract.id} must be obtained from ${contract.host}`,
     )
   }
   for (const [, tranche] of sorted(tables, 'homeTranches')) {
@@ -81,7 +84,10 @@ function atHome(tables: Tables, job: string, found: Found): void {
   }
 }
 
-/** Documents of work that is not claimed yet. Others are kept apart from these records. */
+/**
+ * Adds the documents of work that has not been claimed yet. The others are stored separately from
+ * these records.
+ */
 function atHost(tables: Tables, job: string, found: Found): void {
   for (const [contract, known] of sorted(tables, 'hostJobs')) {
     if (known.job !== job || get(tables, 'hostContracts', contract)?.sid === '') continue

@@ -1,5 +1,5 @@
-// Reads a job as it is being written in the web console, by the same code as the command line: what
-// it asks for, what is wrong, and the document that the browser signs.
+// Parses a job draft from the web console with the same code as the command line. The result has
+// the job's settings, its errors, and the document for the browser to sign.
 
 import { jobOfDecimal } from '../../../protocol/base/decimal-id.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
@@ -47,37 +47,37 @@ import type {
 
 export interface Draft {
   readonly script: string
-  /** Of its file; the job's name without another one. */
+  /** Name of the script file, which is the default job name. */
   readonly fileName: string
-  /** Of the script, as one would type them. */
+  /** The script's arguments, as they would be typed. */
   readonly args: string
   /** As on the command line. */
   readonly options: readonly { readonly name: string; readonly value: string }[]
-  /** By the submitter's clock. */
+  /** The current time on the submitter's clock. */
   readonly now: LocalTime
 }
 
-interface Around {
+interface DraftContext {
   readonly user: string
-  /** Of the browser. */
+  /** The browser's key. */
   readonly key: string
   readonly site: JobOptions
   readonly node: NodeSize | undefined
-  /** The submitter's own, newest first. */
+  /** The submitter's jobs, newest first. */
   ownJobs(): Iterable<Job>
 }
 
-export function readDraft(draft: Draft, around: Around): DraftResponse {
-  const { said, wrong: unread } = readOptions(draft)
+export function readDraft(draft: Draft, context: DraftContext): DraftResponse {
+  const { said: given, wrong: unparsed } = readOptions(draft)
   const asks = asksOf(draft.script)
-  const wrong = { ...wrongAnswers(asks, draft.options), ...unread }
-  const asked = { said, ...(around.node && { node: around.node }) }
-  const read = readDirectives(draft.script, asked)
+  const optionErrors = { ...wrongAnswers(asks, draft.options), ...unparsed }
+  const requested = { said: given, ...(context.node && { node: context.node }) }
+  const read = readDirectives(draft.script, requested)
   const directives = read.ok ? read.value : read.refusal.understood
   const faults = read.ok ? [] : read.refusal.faults.map(draftFault)
-  if (!directives) return { rows: [], faults, wrong, notes: [], inputs: [], asks }
-  const merged = overrideJobOptions(overrideJobOptions(around.site, directives.options), said)
-  const options = { site: around.site, commandLine: said, merged }
+  if (!directives) return { rows: [], faults, wrong: optionErrors, notes: [], inputs: [], asks }
+  const merged = overrideJobOptions(overrideJobOptions(context.site, directives.options), given)
+  const options = { site: context.site, commandLine: given, merged }
   const interpreter = interpreterOf(draft.script, directives)
   const rows = explainRows({ directives, options, fallbackName: draft.fileName, interpreter })
   const notes = directives.ignored.map(({ line, option, why }) => ({
@@ -92,20 +92,20 @@ export function readDraft(draft: Draft, around: Around): DraftResponse {
   const { dialect } = directives
   const shown = {
     rows,
-    wrong,
+    wrong: optionErrors,
     notes,
     inputs: merged.inputs ?? [],
     asks,
     ...(dialect && { dialect }),
   }
-  if (faults.length > 0 || Object.keys(wrong).length > 0) return { ...shown, faults }
-  const job = jobOf(draft, around, { directives, merged })
+  if (faults.length > 0 || Object.keys(optionErrors).length > 0) return { ...shown, faults }
+  const job = jobOf(draft, context, { directives, merged })
   return job.ok
     ? { ...shown, faults, job: job.value }
     : { ...shown, faults: [{ line: 0, words: job.refusal }] }
 }
 
-/** Options by their keys, as far as they count over a line of a script. */
+/** Names of the options that can override a script directive, by option key. */
 const optionOf: Readonly<Partial<Record<keyof JobOptions, string>>> = {
   name: 'name',
   queue: 'queue',
@@ -132,27 +132,27 @@ function readOptions({ options }: Draft): {
   readonly wrong: Readonly<Record<string, string>>
 } {
   const found: JobOptions[] = []
-  const wrong: Record<string, string> = {}
+  const optionErrors: Record<string, string> = {}
   for (const { name, value } of options) {
     const read = readOwnOption(name, value)
-    if (!read) wrong[name] = 'is no option here'
+    if (!read) optionErrors[name] = 'is not a supported option'
     else if (read.ok) found.push(read.value)
-    else wrong[name] = read.refusal.detail
+    else optionErrors[name] = read.refusal.detail
   }
-  return { said: joinJobOptions(found), wrong }
+  return { said: joinJobOptions(found), wrong: optionErrors }
 }
 
 function jobOf(
   draft: Draft,
-  around: Around,
+  context: DraftContext,
   { directives, merged }: { readonly directives: Directives; readonly merged: JobOptions },
 ): Outcome<DraftJob, string> {
   const own = splitWords(directives.switches.scriptArguments ?? '', { comments: false })
   const typed = splitWords(draft.args, { comments: false })
-  if (!own || !typed) return refuse('the arguments of the script: a quote is not closed')
+  if (!own || !typed) return refuse("the script's arguments contain an unterminated quote")
   const seenAt = directorySeen(merged.workDirectory)
   if (!seenAt.ok) return seenAt
-  const after = parentsOf(merged, around)
+  const after = parentsOf(merged, context)
   if (!after.ok) return after
   const constraints = timelessConstraints(merged)
   if (!constraints.ok) return refuse(constraints.refusal.detail)
@@ -163,7 +163,7 @@ function jobOf(
     after: after.value,
     script: withInterpreter(draft.script, directives),
     inputs: { treeHash: '', sizeBytes: 0 },
-    user: { name: around.user, publicKeyHex: around.key },
+    user: { name: context.user, publicKeyHex: context.key },
     nonce: '00'.repeat(16),
     env: {},
     dialect: directives.dialect,
@@ -191,36 +191,38 @@ function timeOf(time: BeginOption, now: LocalTime): LocalMoment {
   return { at: [year, month, day, hour, minute, second] }
 }
 
-/** The page has no directory of its own, so only a whole path means one. */
-function directorySeen(asked: string | undefined): Outcome<string | undefined, string> {
-  if (asked === undefined || /^(\.|\$\{?PWD\}?)\/?$/.test(asked)) return ok(undefined)
-  if (asked.startsWith('/')) return ok(asked)
+/** The console has no current directory, so only an absolute path can be used. */
+function directorySeen(requested: string | undefined): Outcome<string | undefined, string> {
+  if (requested === undefined || /^(\.|\$\{?PWD\}?)\/?$/.test(requested)) return ok(undefined)
+  if (requested.startsWith('/')) return ok(requested)
   return refuse(
-    `the working directory ${asked} is not honoured: a task starts in a directory of ` +
-      'its own; bring files along, and change the directory in the script',
+    `working directory ${requested} is not supported: each task starts in its own directory; add ` +
+      'the files as inputs, and change directory in the script',
   )
 }
 
-/** By id, decimal id or name; of a name the newest job. */
+/** Resolves dependencies by id, decimal id or name. A name selects the newest such job. */
 function parentsOf(
   { dependencies }: JobOptions,
-  { ownJobs }: Around,
+  { ownJobs }: DraftContext,
 ): Outcome<ResolvedDependencies, string> {
   const found: ResolvedDependencies[number][] = []
-  for (const { kind, job: word, delaySeconds } of dependencies?.list ?? []) {
-    const job = kind === 'singleton' ? '' : parentNamed(word, ownJobs())
-    if (job === undefined) return refuse(`you have no job ${word} here to wait for`)
+  for (const { kind, job: reference, delaySeconds } of dependencies?.list ?? []) {
+    const job = kind === 'singleton' ? '' : parentNamed(reference, ownJobs())
+    if (job === undefined)
+      return refuse(`dependency ${reference} not found among your jobs at this site`)
     found.push({ kind, job, delay_seconds: delaySeconds })
   }
   return ok(found)
 }
 
-function parentNamed(word: string, own: Iterable<Job>): JobId | undefined {
-  const decimal = /^[0-9]+$/.test(word) ? jobOfDecimal(word) : undefined
+function parentNamed(reference: string, own: Iterable<Job>): JobId | undefined {
+  const decimal = /^[0-9]+$/.test(reference) ? jobOfDecimal(reference) : undefined
   let named: JobId | undefined
   for (const { id, name } of own) {
-    if (id === decimal || (/^[0-9a-f]{4,12}$/.test(word) && id.startsWith(word))) return id
-    if (named === undefined && likeName(word, name)) named = id
+    if (id === decimal || (/^[0-9a-f]{4,12}$/.test(reference) && id.startsWith(reference)))
+      return id
+    if (named === undefined && likeName(reference, name)) named = id
   }
   return named
 }

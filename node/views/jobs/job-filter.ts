@@ -1,5 +1,5 @@
-// Chooses jobs by state, site, queue, project, name and user: by some of their values, or by all
-// but those.
+// Filters jobs by state, site, queue, project, name and user, either including or excluding the
+// given values.
 
 import { likeName, likeSite } from '../../../protocol/base/name-pattern.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
@@ -9,19 +9,22 @@ import { projectKey } from '../../../protocol/rules/jobs/users/project-name.ts'
 import { viewOf } from '../../loop/tables.ts'
 import { sitesOf, stateName } from './job-view.ts'
 
-/** What costs least to look at stands first. */
+/** Ordered by cost, so that the cheapest checks run first. */
 const filterFields = ['name', 'user', 'state', 'queue', 'project', 'site'] as const
 export type FilterField = (typeof filterFields)[number]
 
 /**
- * Values with commas between them, each with * and ? if one likes: one of them has to fit. With
- * `-` before the field none may. A site may be named by the first part of its name.
+ * Each value is a comma-separated list of patterns with optional * and ?, of which one must match.
+ * With `-` before the field name, none may match. A site also matches the first label of its name.
  */
 export type JobFilter = {
   readonly [Word in FilterField | `-${FilterField}`]?: string | undefined
 }
 
-/** A job that has no queue, project or site has '' there, which `?*` does not fit. */
+/**
+ * Returns a job's values for a field. A missing queue, project or site is '', which `?*` does not
+ * match.
+ */
 export function valuesOf(tables: Tables, job: Job, field: FilterField): readonly string[] {
   switch (field) {
     case 'state':
@@ -45,11 +48,15 @@ export function filterOf(
   filter: JobFilter,
 ): { readonly text: string; readonly fits: (job: Job) => boolean } {
   const rules = filterFields.flatMap((field) =>
-    [false, true].flatMap((isNot) => {
-      const said = filter[isNot ? (`-${field}` as const) : field]
-      if (said === undefined) return []
+    [false, true].flatMap((isNegated) => {
+      const list = filter[isNegated ? (`-${field}` as const) : field]
+      if (list === undefined) return []
       return [
-        { field, isNot, patterns: (field === 'project' ? projectKey(said) : said).split(',') },
+        {
+          field,
+          isNot: isNegated,
+          patterns: (field === 'project' ? projectKey(list) : list).split(','),
+        },
       ]
     }),
   )
@@ -57,8 +64,8 @@ export function filterOf(
     text: JSON.stringify(rules),
     fits: (job) =>
       rules.every(
-        ({ field, isNot, patterns }) =>
-          isNot !==
+        ({ field, isNot: isNegated, patterns }) =>
+          isNegated !==
           valuesOf(tables, job, field).some((value) =>
             patterns.some((pattern) =>
               field === 'site' ? likeSite(pattern, value) : likeName(pattern, value),

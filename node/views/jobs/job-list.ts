@@ -1,5 +1,5 @@
-// Lists jobs: those that were asked for, newest first. The jobs are chosen here, and not by whoever
-// asks, because an answer holds only some of them.
+// Lists the jobs that match a query, newest first. Filtering happens here and not in the client,
+// because a response contains only a limited number of jobs.
 
 import type { JobId } from '../../../protocol/base/ids.ts'
 import { likeName, likeSite } from '../../../protocol/base/name-pattern.ts'
@@ -15,18 +15,18 @@ import { overviewOf } from './overview.ts'
 export interface JobsQuery {
   readonly state: 'open' | 'ended' | 'all'
   readonly limit: number
-  /** So many of the newest are left out. */
+  /** Number of the newest matches to skip. */
   readonly skip?: number
   readonly user?: string | undefined
   readonly name?: string | undefined
-  /** A name with * and ?. */
+  /** A name pattern with * and ?. */
   readonly like?: string | undefined
-  /** The public key of its owner. */
+  /** The owner's public key. */
   readonly owner?: string | undefined
   readonly is?: JobStateName | undefined
-  /** With tasks at this site. */
+  /** Selects jobs with tasks at this site. */
   readonly site?: string | undefined
-  /** Empty: in none. */
+  /** An empty string selects jobs without a queue. */
   readonly queue?: string | undefined
   readonly project?: string | undefined
 }
@@ -42,25 +42,27 @@ export function listJobs(
     skip,
     limit,
     (job) =>
-      isMeant(tables, job, query) &&
+      matchesQuery(tables, job, query) &&
       isVisible(job) &&
       (is === undefined || stateName(tables, job) === is) &&
       (site === undefined || sitesOf(tables, job).some((one) => likeSite(site, one))),
   ).map((job) => jobSummary(tables, job))
 }
 
-/** Newest first, of the same moment by id; it looks no further than the last that is wanted. */
+/**
+ * Returns matching jobs, newest first and by id within the same time. The scan stops at the limit.
+ */
 export function firstJobs(
   tables: Tables,
   skip: number,
   limit: number,
-  isWanted: (job: Job) => boolean,
+  matches: (job: Job) => boolean,
 ): Job[] {
   const found: Job[] = []
   let left = skip
   for (const job of jobsNewestFirst(tables)) {
     if (found.length >= limit) break
-    if (isWanted(job) && left-- <= 0) found.push(job)
+    if (matches(job) && left-- <= 0) found.push(job)
   }
   return found
 }
@@ -81,7 +83,7 @@ function newestFirst(tables: Tables): Iterable<JobId> {
     .map(({ id }) => id)
 }
 
-function isMeant(tables: Tables, job: Job, query: JobsQuery): boolean {
+function matchesQuery(tables: Tables, job: Job, query: JobsQuery): boolean {
   const { state, user, name, like, owner, queue, project } = query
   if (state !== 'all' && (job.state.kind === 'ended') !== (state === 'ended')) return false
   if (user !== undefined && job.user !== user) return false

@@ -1,7 +1,7 @@
-// Reads the files that a job has left, for its owner.
+// Reads a job's result files for its owner.
 //
-// Invariant: the owner gets only the promised outputs and the standard streams, whatever a host has
-// put into the tree. So no result becomes somebody's .profile.
+// Invariant: the owner gets only the declared outputs and the standard streams, whatever a host has
+// put in the tree. A result therefore cannot overwrite a file such as a user's .profile.
 
 import { parseHash, type Hash } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
@@ -29,15 +29,15 @@ import { tasksOf } from './job-view.ts'
 
 interface TaskResults {
   readonly files: ReadonlyMap<string, ManifestFile>
-  /** Promised directories without files. The others follow from their files. */
+  /** Declared output directories without files. Other directories are implied by their files. */
   readonly emptyDirectories: readonly string[]
 }
 
-const looksAtOnce = 5_000
+const tasksPerBatch = 5_000
 
 /**
- * Files, and if they are asked for the empty directories behind them. The paths of an array begin
- * with the task's number.
+ * Lists the result files, followed by the empty directories if requested. For an array, paths start
+ * with the task number.
  *
  * @throws CHUNK_MISSING, TREE_REFUSED
  */
@@ -45,23 +45,23 @@ export async function resultList(
   tables: Tables,
   store: ChunkStore,
   job: Job,
-  asked: { readonly directories: boolean },
+  options: { readonly directories: boolean },
 ): Promise<readonly ResultFile[]> {
   const { document } = get(tables, 'jobNotes', job.id)!
   const [files, directories]: [ResultFile[], ResultFile[]] = [[], []]
   for (const task of tasksOf(tables, job.id)) {
-    const left = await leftBy(store, document, task)
+    const left = await taskResults(store, document, task)
     if (!left) continue
     for (const file of filesOf(document, job, task, left)) files.push(file)
     const prefix = document.array === 1 ? `${task.task}/` : ''
-    for (const path of asked.directories ? left.emptyDirectories : []) {
+    for (const path of options.directories ? left.emptyDirectories : []) {
       directories.push({ path: prefix + path, sizeBytes: 0, executable: false, directory: true })
     }
   }
   return [...files, ...directories]
 }
 
-/** As many as a page shows, from a task on. */
+/** Returns one page of results, starting at task `from`. */
 export async function resultsPage(
   tables: Tables,
   store: ChunkStore,
@@ -71,13 +71,13 @@ export async function resultsPage(
   const { document } = get(tables, 'jobNotes', job.id)!
   const files: ResultFile[] = []
   const all = parseRanges(document.tasks, { last: limits.taskNumberMax }) ?? []
-  const begun = subtractRanges(subtractRanges(all, job.waiting), job.parked)
-  let looks = 0
-  for (const number of rangesValues(commonRanges(begun, [[from, limits.taskNumberMax]]))) {
-    // There may be 100,000 that left nothing. Others get their answers meanwhile.
-    if (++looks % looksAtOnce === 0) await clock.sleep(0)
+  const placed = subtractRanges(subtractRanges(all, job.waiting), job.parked)
+  let scanned = 0
+  for (const number of rangesValues(commonRanges(placed, [[from, limits.taskNumberMax]]))) {
+    // There may be 100,000 tasks without results, so yield to other requests.
+    if (++scanned % tasksPerBatch === 0) await clock.sleep(0)
     const task = get(tables, 'homeTasks', taskKey(job.id, number))
-    const left = task?.report?.tree ? await leftBy(store, document, task) : undefined
+    const left = task?.report?.tree ? await taskResults(store, document, task) : undefined
     if (!task || !left) continue
     const found = filesOf(document, job, task, left)
     if (files.length > 0 && files.length + found.length > filesMax) {
@@ -85,7 +85,7 @@ export async function resultsPage(
     }
     files.push(...found.slice(0, filesMax))
     if (found.length > filesMax) {
-      const next = begun.at(-1)![1] > number ? { nextTask: number + 1 } : {}
+      const next = placed.at(-1)![1] > number ? { nextTask: number + 1 } : {}
       return { files, ...next, leftOut: found.length - filesMax }
     }
   }
@@ -110,8 +110,8 @@ function filesOf(
 }
 
 /**
- * Corrects file times for a host whose clock is evidently wrong, so that results are newer than
- * the job's inputs and none is in the future.
+ * Corrects file times from a host whose clock is clearly wrong, so that results are newer than the
+ * job's inputs and none is in the future.
  */
 export function byHomeClock(
   files: readonly ManifestFile[],
@@ -130,7 +130,7 @@ export function byHomeClock(
   return withTimesUpTo(shifted, clock.now() * 1_000)
 }
 
-/** One file of `resultList`, without reading the trees of other tasks. */
+/** Returns one file of `resultList` without reading the trees of other tasks. */
 export async function resultNamed(
   tables: Tables,
   store: ChunkStore,
@@ -145,57 +145,57 @@ export async function resultNamed(
     number === undefined
       ? tasksOf(tables, job.id)[0]
       : get(tables, 'homeTasks', taskKey(job.id, Number(number)))
-  return task && (await leftBy(store, document, task))?.files.get(rest)
+  return task && (await taskResults(store, document, task))?.files.get(rest)
 }
 
-async function leftBy(
+async function taskResults(
   store: ChunkStore,
   document: JobDocument,
   task: HomeTask,
 ): Promise<TaskResults | undefined> {
-  const tree = isOver(task) ? parseHash(task.report?.tree ?? '') : undefined
-  return tree && (await promisedOf(store, document, tree))
+  const tree = isFinished(task) ? parseHash(task.report?.tree ?? '') : undefined
+  return tree && (await declaredOutputs(store, document, tree))
 }
 
-function isOver({ state }: HomeTask): boolean {
+function isFinished({ state }: HomeTask): boolean {
   return state === 'done' || state === 'failed' || state === 'cancelled'
 }
 
-/** Files of a job are fetched one by one, so trees that were read lately are kept. */
-interface Lately {
+/** Cache of recently read trees, because a job's files are fetched one at a time. */
+interface TreeCache {
   readonly trees: Map<string, TaskResults>
   files: number
 }
 
-const lately = new WeakMap<ChunkStore, Lately>()
-const latelyFiles = 200_000
+const caches = new WeakMap<ChunkStore, TreeCache>()
+const cachedFilesMax = 200_000
 
-async function promisedOf(
+async function declaredOutputs(
   store: ChunkStore,
   document: JobDocument,
   tree: Hash,
 ): Promise<TaskResults> {
-  const known = lately.get(store) ?? { trees: new Map<string, TaskResults>(), files: 0 }
-  lately.set(store, known)
+  const known = caches.get(store) ?? { trees: new Map<string, TaskResults>(), files: 0 }
+  caches.set(store, known)
   const inputs = returnsChangedFiles(document) ? parseHash(document.inputs) : undefined
   const key = `${tree} ${inputs} ${document.outputs.join('\n')}`
   const found = known.trees.get(key)
   if (found) return found
   const sent = inputs && (await loadTree(store, inputs)).manifest
-  const { files: kept, directories } = ownersResults(
+  const { files: outputs, directories } = ownersResults(
     document,
     (await loadTree(store, tree)).manifest,
     sent,
   )
   const results = {
-    files: new Map(kept.map((file) => [file.path, file])),
+    files: new Map(outputs.map((file) => [file.path, file])),
     emptyDirectories: directories,
   }
   if (known.trees.has(key)) return results
   known.trees.set(key, results)
   known.files += results.files.size + 1
   for (const [oldest, { files }] of known.trees) {
-    if (known.files <= latelyFiles || oldest === key) break
+    if (known.files <= cachedFilesMax || oldest === key) break
     known.trees.delete(oldest)
     known.files -= files.size + 1
   }

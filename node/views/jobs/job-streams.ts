@@ -1,5 +1,5 @@
-// Streams the events of a job while somebody watches it, and the output of a task: live from its
-// host, or from the results.
+// Streams the events of a job to a watching client, and the output of a task, either live from its
+// host or from the results.
 
 import { fromBase64 } from '../../../protocol/base/crypto.ts'
 import { decode, encode } from '../../../protocol/base/encoding.ts'
@@ -20,7 +20,9 @@ import { jobSummary } from './job-view.ts'
 const transferGapMs = 100
 const queueMax = 1_000
 
-/** Sends changes of state at once, transfers at a readable pace, and then one `end`. */
+/**
+ * Yields state changes immediately, rate-limited transfer progress, and finally one `end` event.
+ */
 export async function* jobEvents(
   tables: Tables,
   watchers: Watchers,
@@ -76,16 +78,16 @@ function* awardsOf(tables: Tables, id: JobId, seen: Set<string>): Iterable<JobEv
   }
 }
 
-/** Limits how often progress is sent; the last event is always sent. */
+/** Rate-limits progress events. The final event is always sent. */
 export function paced(
-  tell: (job: JobId, event: JobEvent) => void,
+  emit: (job: JobId, event: JobEvent) => void,
 ): (job: JobId, event: Extract<JobEvent, { kind: 'transfer' }>) => void {
   let last = 0
   return (job, event) => {
     const now = clock.monotonicMs()
     if (event.bytesDone < event.bytesTotal && now - last < transferGapMs) return
     last = now
-    tell(job, event)
+    emit(job, event)
   }
 }
 
@@ -102,58 +104,58 @@ export interface LogAsked {
   readonly task: number
   readonly stream: 'stdout' | 'stderr'
   readonly follow: boolean
-  /** From which byte on; from the beginning when left out. */
+  /** The first byte to return; 0 by default. */
   readonly offset?: number
 }
 
 const followMs = 250
 
-/** A task's output from its beginning; with `follow` until the task has ended. */
+/** Streams a task's output. With `follow`, continues until the task has finished. */
 export async function* taskLog(
   parts: LogParts,
-  asked: LogAsked,
+  query: LogAsked,
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array, void, undefined> {
-  let offset = asked.offset ?? 0
+  let offset = query.offset ?? 0
   let tranche = ''
   while (!signal.aborted) {
-    const task = get(parts.tables, 'homeTasks', taskKey(asked.job, asked.task))
-    const job = get(parts.tables, 'jobs', asked.job)
+    const task = get(parts.tables, 'homeTasks', taskKey(query.job, query.task))
+    const job = get(parts.tables, 'jobs', query.job)
     if (!job) return
     if (task && isHere(task)) {
-      yield* fromResults(parts.store, task, { stream: asked.stream, offset })
+      yield* fromResults(parts.store, task, { stream: query.stream, offset })
       return
     }
-    // A task that is placed again prints from its beginning.
+    // A task that is placed again restarts its output.
     if (task && task.tranche !== tranche) {
       if (tranche !== '') offset = 0
       tranche = task.tranche
     }
     const peeked =
       task && task.state !== 'waiting'
-        ? await peek(parts, task, { stream: asked.stream, offset }, signal)
+        ? await peek(parts, task, { stream: query.stream, offset }, signal)
         : undefined
     if (peeked && peeked.length > 0) {
       offset += peeked.length
       yield peeked
       continue
     }
-    const over = job.state.kind === 'ended' || (task !== undefined && isOver(task))
-    if (!asked.follow || over) return
+    const isComplete = job.state.kind === 'ended' || (task !== undefined && isFinished(task))
+    if (!query.follow || isComplete) return
     await clock.sleep(followMs, signal).catch(() => undefined)
   }
 }
 
-/** Its output is among the results at the home. */
+/** Returns whether the task's output is among the results at the home. */
 export function isHere(task: HomeTask): boolean {
-  return isOver(task) && (task.report?.tree ?? '') !== ''
+  return isFinished(task) && (task.report?.tree ?? '') !== ''
 }
 
-function isOver(task: HomeTask): boolean {
+function isFinished(task: HomeTask): boolean {
   return task.state === 'done' || task.state === 'failed' || task.state === 'cancelled'
 }
 
-/** Undefined while the host does not answer. */
+/** Reads live output from the task's host. Returns undefined if the host does not respond. */
 export async function peek(
   parts: LogParts,
   task: HomeTask,
@@ -162,17 +164,17 @@ export async function peek(
 ): Promise<Uint8Array | undefined> {
   const request = encode({ tranche: task.tranche, task: task.task, stream, offset })
   try {
-    const answer =
+    const response =
       task.host === parts.site
         ? await parts.peekLocal(task, request)
         : await parts.peekRemote(task, request, signal)
-    const value = decode(answer, { bytesMax: 1024 * 1024 })
-    const said = value.ok ? (value.value as { kind?: unknown; bytes?: unknown }) : {}
-    return said.kind === 'peeked' && typeof said.bytes === 'string'
-      ? fromBase64(said.bytes)
+    const value = decode(response, { bytesMax: 1024 * 1024 })
+    const result = value.ok ? (value.value as { kind?: unknown; bytes?: unknown }) : {}
+    return result.kind === 'peeked' && typeof result.bytes === 'string'
+      ? fromBase64(result.bytes)
       : undefined
   } catch {
-    // The host cannot be reached now, so a follower waits as if the job printed nothing.
+    // The host is unreachable, so a follower waits as if there were no new output.
     return undefined
   }
 }
@@ -195,18 +197,19 @@ export async function resultFile(
   return tree && (await loadTree(store, tree)).manifest.files.find(({ path }) => path === name)
 }
 
-/** A file's bytes from `offset` on. */
+/** Streams a file's bytes, starting at `offset`. */
 export async function* fileBytes(
   store: ChunkStore,
   file: ManifestFile,
   offset = 0,
 ): AsyncGenerator<Uint8Array, void, undefined> {
-  // [STAGE-6] All chunks but the last have one size.
+  // [STAGE-6] All chunks except the last have the same size.
   const first = Math.floor(offset / limits.chunkBytes)
   let at = first * limits.chunkBytes
   for (const hash of file.chunks.slice(first) as readonly Hash[]) {
     const bytes = await store.read(hash)
-    if (!bytes) throw new Error(`chunk ${hash} of ${file.path} is damaged or gone from the spool`)
+    if (!bytes)
+      throw new Error(`chunk ${hash} of ${file.path} is corrupt or missing from the spool`)
     if (at + bytes.length > offset) yield bytes.subarray(Math.max(0, offset - at))
     at += bytes.length
   }

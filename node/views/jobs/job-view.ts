@@ -1,4 +1,5 @@
-// Shows jobs to people: summaries, one job in full, and why its tasks went to which site.
+// Builds the user-facing views of jobs: summaries, full details, and the explanation of where tasks
+// were placed.
 
 import type { JobId, SiteName } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
@@ -43,7 +44,7 @@ import { get, viewOf } from '../../loop/tables.ts'
 import { otherPolicies } from './other-policies.ts'
 import { countTasks, overviewOf, usedBy, type JobCounts, type Used } from './overview.ts'
 
-/** A job's task records, in order of their numbers; all, or those of `only`. */
+/** Returns a job's task records in order of their numbers, optionally restricted to `only`. */
 export function tasksOf(tables: Tables, id: JobId, only?: Ranges): HomeTask[] {
   const all = numbersOf(tables, id)
   const found: HomeTask[] = []
@@ -55,11 +56,11 @@ export function tasksOf(tables: Tables, id: JobId, only?: Ranges): HomeTask[] {
 }
 
 export function numbersOf(tables: Tables, id: JobId): Ranges {
-  const said = get(tables, 'jobNotes', id)?.document.tasks ?? ''
-  return parseRanges(said, { last: limits.taskNumberMax }) ?? []
+  const ranges = get(tables, 'jobNotes', id)?.document.tasks ?? ''
+  return parseRanges(ranges, { last: limits.taskNumberMax }) ?? []
 }
 
-/** Those that somebody has to see, and as many of the others as there is room for. */
+/** Returns the failed and active tasks, and as many others as fit within the row limit. */
 function firstTasks(tables: Tables, id: JobId): HomeTask[] {
   const index = overviewOf(tables)
   if (!index) return tasksOf(tables, id)
@@ -70,7 +71,8 @@ function firstTasks(tables: Tables, id: JobId): HomeTask[] {
     if (task.state === 'failed') bad.push(task)
     else if (active.length < taskRowsMax) active.push(task)
     const isFull = bad.length + active.length >= taskRowsMax
-    // Those that failed may stand anywhere, and are shown before the others.
+    // Failed tasks can have any number and take precedence, so the scan continues until it has
+    // them.
     if (isFull && bad.length >= Math.min(failed, taskRowsMax)) break
   }
   const found = [...bad, ...active]
@@ -85,7 +87,7 @@ function firstTasks(tables: Tables, id: JobId): HomeTask[] {
   return found
 }
 
-/** From the index, where there is one. */
+/** Uses the index if there is one. */
 function countsOf(tables: Tables, id: JobId): JobCounts {
   return overviewOf(tables)?.countsOf(id) ?? countTasks(tasksOf(tables, id))
 }
@@ -94,22 +96,22 @@ export function jobSummary(tables: Tables, job: Job): JobSummary {
   const { states, failed } = countsOf(tables, job.id)
   const { queued, running, returning } = states
   const now = { queued, running, returning }
-  const orders = get(tables, 'jobOrders', job.id)
+  const control = get(tables, 'jobOrders', job.id)
   const { queue, project, begin_ms = 0 } = documentNow(viewOf(tables), job.id) ?? {}
   const ended = job.state.kind === 'ended' ? { endedEpochMs: job.state.epochMs } : {}
-  const words = orders?.words ?? ''
+  const message = control?.words ?? ''
   const parkedFor =
-    orders && rangesSize(job.parked) > 0 && parkedWait(orders).reason === 'begin_time'
-      ? `${words} at ${instantText(begin_ms)}`
-      : words
+    control && rangesSize(job.parked) > 0 && parkedWait(control).reason === 'begin_time'
+      ? `${message} at ${formatTime(begin_ms)}`
+      : message
   const placing = waitsFor(tables, job)
   const wait =
     job.state.kind !== 'open'
       ? undefined
       : rangesSize(job.waiting) > 0
         ? placing.wait
-        : orders && rangesSize(job.parked) > 0
-          ? parkedWait(orders)
+        : control && rangesSize(job.parked) > 0
+          ? parkedWait(control)
           : job.wait?.reason === 'witnesses' && running === 0
             ? job.wait
             : undefined
@@ -118,14 +120,14 @@ export function jobSummary(tables: Tables, job: Job): JobSummary {
     name: job.name,
     user: job.user,
     state: stateName(tables, job),
-    note: noteOf(job.note === words ? { ...job, note: parkedFor } : job, {
+    note: noteOf(job.note === message ? { ...job, note: parkedFor } : job, {
       ...now,
       failed,
       waitsFor: placing.text,
       parkedFor,
-      missed: orders?.missed,
+      missed: control?.missed,
     }),
-    ...(noteRepeatsCounts(job, orders) && { noteRepeatsCounts: true }),
+    ...(noteRepeatsCounts(job, control) && { noteRepeatsCounts: true }),
     ...(wait && { wait }),
     submittedEpochMs: job.submittedEpochMs,
     ...ended,
@@ -148,16 +150,16 @@ export function jobSummary(tables: Tables, job: Job): JobSummary {
 }
 
 /** Returns whether the job has finished and its note gives no reason beyond the task counts. */
-function noteRepeatsCounts({ state, cancelled }: Job, orders: JobOrders | undefined): boolean {
+function noteRepeatsCounts({ state, cancelled }: Job, control: JobOrders | undefined): boolean {
   if (state.kind !== 'ended' || state.how === 'failed' || state.how === 'expired') return false
-  return !orders?.missed?.tasks && (cancelled === 0 || !orders?.words)
+  return !control?.missed?.tasks && (cancelled === 0 || !control?.words)
 }
 
-function instantText(epochMs: number): string {
+function formatTime(epochMs: number): string {
   return new Date(epochMs).toISOString().replace('T', ' ').replace(/\.\d+/, '')
 }
 
-/** Sites that have or had tasks of the job. */
+/** Returns the sites that have or had tasks of the job. */
 export function sitesOf(tables: Tables, job: Job): SiteName[] {
   const worked = contractsOf(tables, job).filter((contract) => contract.committed > 0)
   return [...new Set(worked.map((contract) => contract.host))]
@@ -171,7 +173,7 @@ export function stateName(tables: Tables, job: Job): JobStateName {
   return auction && auction.closedEpochMs === 0 ? 'auctioning' : 'waiting'
 }
 
-/** Whether the owner holds back all waiting tasks. */
+/** Returns whether all unplaced tasks are under a job hold. */
 export function isAllHeld(tables: Tables, job: Job): boolean {
   const held = get(tables, 'jobOrders', job.id)?.held ?? []
   return (
@@ -181,23 +183,28 @@ export function isAllHeld(tables: Tables, job: Job): boolean {
   )
 }
 
-export function parkedWait({ wait, words }: JobOrders): Wait {
-  return wait ?? { reason: legacyWaitReason(words) ?? 'dependency' }
+export function parkedWait({ wait, words: message }: JobOrders): Wait {
+  return wait ?? { reason: legacyWaitReason(message) ?? 'dependency' }
 }
 
-/** Why tasks that may be placed are not. `text` completes "waiting for" while other tasks run. */
+/**
+ * Explains why eligible tasks are not placed. `text` completes "waiting for" while other tasks run.
+ */
 function waitsFor(tables: Tables, job: Job): { readonly wait: Wait; readonly text: string } {
   const document = documentNow(viewOf(tables), job.id)
-  const most = document?.tasks_at_once ?? 0
-  const begun =
+  const max = document?.tasks_at_once ?? 0
+  const inProgress =
     job.total -
     job.done -
     job.failed -
     job.cancelled -
     rangesSize(job.waiting) -
     rangesSize(job.parked)
-  if (most > 0 && begun >= most) {
-    return { wait: { reason: 'task_limit' }, text: `others of the job, at most ${most} at once` }
+  if (max > 0 && inProgress >= max) {
+    return {
+      wait: { reason: 'task_limit' },
+      text: `other tasks of the job (limit: ${max} at a time)`,
+    }
   }
   const budget = document?.budget ?? 0n
   const left = budget - job.spent - job.reserved
@@ -205,12 +212,12 @@ function waitsFor(tables: Tables, job: Job): { readonly wait: Wait; readonly tex
     .filter((contract) => contract.open)
     .map((contract) => contract.taskCap)
   const tooExpensive = caps.length > 0 && caps.every((cap) => cap > left)
-  if (tooExpensive) return { wait: { reason: 'budget' }, text: 'budget that running tasks hold' }
+  if (tooExpensive) return { wait: { reason: 'budget' }, text: 'budget reserved by running tasks' }
   const wait = job.wait ?? { reason: legacyWaitReason(job.note) ?? 'resources' }
   return { wait, text: 'a slot' }
 }
 
-/** One sentence on what happens now, or why nothing does. */
+/** Returns one sentence that describes the job's progress, or why there is none. */
 function noteOf(
   job: Job,
   now: {
@@ -236,7 +243,7 @@ function noteOf(
   if (now.returning > 0) parts.push(`${now.returning} returning results`)
   if (waiting > 0) parts.push(`${waiting} waiting for ${now.waitsFor}`)
   const parked = rangesSize(job.parked)
-  if (parked > 0) parts.push(`${parked} not yet: ${now.parkedFor}`)
+  if (parked > 0) parts.push(`${parked} deferred: ${now.parkedFor}`)
   if (now.missed && now.missed.tasks > 0) parts.push(`${now.missed.tasks} ${now.missed.words}`)
   return parts.join(', ')
 }
@@ -247,9 +254,9 @@ function contractsOf(tables: Tables, job: Job): HomeContract[] {
 
 export function jobDetail(tables: Tables, job: Job, only?: Ranges): JobDetail {
   const document = documentNow(viewOf(tables), job.id)!
-  const orders = get(tables, 'jobOrders', job.id)
-  const held = formatRanges(orders?.held ?? [])
-  const asked = orders?.heard.filter(({ withJob }) => !withJob) ?? []
+  const control = get(tables, 'jobOrders', job.id)
+  const held = formatRanges(control?.held ?? [])
+  const commands = control?.heard.filter(({ withJob }) => !withJob) ?? []
   // The rows of a large array are read in many parts, but its usage only once.
   const used = only
     ? undefined
@@ -277,7 +284,7 @@ export function jobDetail(tables: Tables, job: Job, only?: Ranges): JobDetail {
     ...(document.dialect !== undefined && { streams: streamsOf(document, document.dialect) }),
     ...(used && used.tasks > 0 && { used: usedRow(used, document.cores) }),
     ...(held !== '' && job.state.kind === 'open' && { heldTasks: held }),
-    ...(asked.length > 0 && { asked: asked.map(askedRow) }),
+    ...(commands.length > 0 && { asked: commands.map(commandRow) }),
     ...givenBack(job),
     ...unreturnedOf(tables, job),
   }
@@ -289,17 +296,21 @@ function unreturnedOf(tables: Tables, { id, incomplete }: Job): Pick<JobDetail, 
   return unreturned ? { unreturned: { ...unreturned, task: known.task } } : {}
 }
 
-function ceilingsOf({ at_most: most = {} }: Pick<WishedJob, 'at_most'>): Pick<JobDetail, 'atMost'> {
-  const rows = Object.entries(most).map(([name, amount]) => [name, String(amount)])
+function ceilingsOf({ at_most: max = {} }: Pick<WishedJob, 'at_most'>): Pick<JobDetail, 'atMost'> {
+  const rows = Object.entries(max).map(([name, amount]) => [name, String(amount)])
   return rows.length === 0 ? {} : { atMost: Object.fromEntries(rows) as object }
 }
 
 function givenBack({ refusedBy = [] }: Job): Pick<JobDetail, 'givenBack'> {
-  const rows = refusedBy.map(({ site, epochMs, words = '' }) => ({ site, epochMs, words }))
+  const rows = refusedBy.map(({ site, epochMs, words: message = '' }) => ({
+    site,
+    epochMs,
+    words: message,
+  }))
   return rows.length > 0 ? { givenBack: rows } : {}
 }
 
-/** If there are too many tasks, those that need attention. */
+/** Returns at most `max` rows, preferring the tasks that need attention. */
 function rowsOf(tasks: readonly HomeTask[], max: number): TaskRow[] {
   const rank = ({ state }: TaskRow): number =>
     state === 'failed' ? 0 : state === 'done' || state === 'cancelled' ? 2 : 1
@@ -319,14 +330,14 @@ function streamsOf(
   return { dialect, array: array === 1, out, error, join: join === 1 }
 }
 
-function askedRow({ told, withJob: _, ...heard }: Heard): AskedRow {
-  const sites = told.map(({ host: site, tasks: of, state, words }) => ({
+function commandRow({ told: hosts, withJob: _, ...command }: Heard): AskedRow {
+  const sites = hosts.map(({ host: site, tasks: of, state, words: message }) => ({
     site,
     tasks: of,
     state,
-    words,
+    words: message,
   }))
-  return { ...heard, sites }
+  return { ...command, sites }
 }
 
 export function taskRow(task: HomeTask): TaskRow {
@@ -384,7 +395,7 @@ function contractRow(tables: Tables, contract: HomeContract): ContractRow {
     accepted: String(contract.accepted),
     ...(leaseUntilEpochMs > 0 && { leaseUntilEpochMs }),
     state: trouble
-      ? 'claim in doubt: gridnode ledger open'
+      ? 'claim under review: gridnode ledger open'
       : contract.tranches.length > 0
         ? 'working'
         : contract.open
@@ -404,7 +415,7 @@ export function whyAnswer(tables: Tables, job: Job): WhyResponse {
 
 function whyRound(tables: Tables, job: Job, auction: Auction): WhyResponse['rounds'][number] {
   const { policy, rank } = get(tables, 'jobNotes', job.id)!.document
-  // An owner's own ranking counts before every policy.
+  // The owner's own ranking overrides every policy.
   const others = rank === undefined ? otherPolicies(auction, policy) : []
   const rows = Object.entries(auction.entries).map(([site, entry]) => whyRow(site, entry))
   const unnamed = Object.entries(auction.unnamed ?? {}).map(([reason, sites]) => ({
@@ -426,11 +437,11 @@ function whyRound(tables: Tables, job: Job, auction: Auction): WhyResponse['roun
 export function whyRow(site: string, entry: AuctionEntry): WhyRow {
   switch (entry.kind) {
     case 'asked':
-      return { site, verdict: 'silent', detail: 'asked; has not answered yet' }
+      return { site, verdict: 'silent', detail: 'invited to bid; no response yet' }
     case 'silent':
-      return { site, verdict: 'silent', detail: 'asked; did not answer within the window' }
+      return { site, verdict: 'silent', detail: 'invited to bid; no response within the window' }
     case 'late':
-      return { site, verdict: 'late', detail: 'answered after the window had closed' }
+      return { site, verdict: 'late', detail: 'responded after the window had closed' }
     case 'withdrew':
       return {
         site,

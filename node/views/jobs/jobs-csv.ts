@@ -1,4 +1,4 @@
-// A list of jobs as CSV, with exact sums and whole dates, a piece at a time.
+// Streams a list of jobs as CSV, with exact amounts and full timestamps.
 
 import { csvRows, csvText, type Cell } from '../../../protocol/accounting/csv.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
@@ -28,18 +28,18 @@ const header = [
   'project',
   'time_zone',
 ]
-const rowsAtOnce = 500
+const rowsPerBatch = 500
 
 export async function* jobsCsv(
   tables: Tables,
   jobs: readonly Job[],
   reader: Reader,
 ): AsyncGenerator<Uint8Array, void, undefined> {
-  // By its mark a spreadsheet knows UTF-8.
+  // The byte order mark lets spreadsheets detect UTF-8.
   yield Buffer.from(`\ufeff${csvText(header, [])}`)
-  for (let at = 0; at < jobs.length; at += rowsAtOnce) {
+  for (let at = 0; at < jobs.length; at += rowsPerBatch) {
     const some = jobs
-      .slice(at, at + rowsAtOnce)
+      .slice(at, at + rowsPerBatch)
       .map((job) => cellsOf(asSeen(tables, reader, jobSummary(tables, job))))
     yield Buffer.from(csvRows(some))
   }

@@ -1,15 +1,15 @@
-// Finds where the last part of a task's output begins. Hosts tell the bytes from an offset on and
-// no size, so the end of a running task's output is searched for: a question for each doubling and
-// halving, instead of all that was written before.
+// Finds the offset at which the tail of a task's output starts. Hosts return bytes from an offset
+// but no size, so the end of a running task's output is found by exponential and then binary
+// search, without transferring all earlier output.
 
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import { get } from '../../loop/tables.ts'
 import { isHere, peek, resultFile, type LogAsked, type LogParts } from './job-streams.ts'
 
-/** Nearer than this the end is not looked for. */
+/** Precision of the search. */
 const stepBytes = 256 * 1024
 
-/** @param last so many bytes at most are left from there on; 0 when the host does not answer */
+/** Returns an offset from which at most `last` bytes remain, or 0 if the host does not respond. */
 export async function lastOffset(
   parts: LogParts,
   { job, task: number, stream }: Omit<LogAsked, 'follow' | 'offset'>,

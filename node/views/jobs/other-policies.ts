@@ -1,4 +1,5 @@
-// Who would have got the tasks of a round by another policy, from the same bids.
+// Computes which sites would have won the tasks of a round under other policies, given the same
+// bids.
 
 import type { Microcredits } from '../../../protocol/base/units.ts'
 import type { Auction } from '../../../protocol/machine/model/home-records.ts'
@@ -12,7 +13,7 @@ export interface OtherPolicy {
   readonly sites: readonly { readonly site: string; readonly tasks: number }[]
 }
 
-/** Without those by which the same sites would have got as much. */
+/** Omits the policies that would have produced the same award. */
 export function otherPolicies(
   { entries }: Pick<Auction, 'entries'>,
   policy: Policy,
@@ -24,7 +25,8 @@ export function otherPolicies(
     tasks += entry.awarded
     bids.push({ ...entry, rank: 0n, affordable: Infinity })
   }
-  // What a round has given is known, and was within the budget.
+  // The number of tasks awarded in the round is known to be within the budget, so no limit is
+  // applied.
   const by = (one: Policy) =>
     allot(rankBids(one, bids), tasks, (10n ** 18n) as Microcredits).map(
       ({ host: site, tasks: count }) => ({ site, tasks: count }),

@@ -1,8 +1,8 @@
-// Keeps an index of jobs and tasks: how many tasks of each job are in which state, and all jobs by
-// time of submission. The loop passes each write before it is applied. So a list costs only what it
-// shows, however many tasks there are.
+// Maintains an index of jobs and tasks: the number of tasks of each job by state, and all jobs by
+// submission time. The loop passes each write here before applying it. The cost of a list thus
+// depends on its rows and not on the number of tasks.
 //
-// Invariant: what it says is what a count of the records would say (test/sim/checks/check-index.ts).
+// Invariant: the index equals a count of the records (test/sim/checks/check-index.ts).
 
 import type { JobId } from '../../../protocol/base/ids.ts'
 import type { Tables, Write } from '../../../protocol/base/tables.ts'
@@ -14,18 +14,18 @@ import { openKeptLists, type KeptLists } from './cached-lists.ts'
 export type TaskState = HomeTask['state']
 export type TaskCounts = Readonly<Record<TaskState, number>>
 
-/** Tasks that a host has, by what they do there. */
+/** The states of a task that is at a host. */
 export const activeStates = ['queued', 'held', 'running', 'suspended', 'returning'] as const
 export type ActiveState = (typeof activeStates)[number]
 export type Place = 'home' | 'away'
 
 export interface JobCounts {
   readonly states: TaskCounts
-  /** The task with the smallest number of those that failed. */
+  /** The failed task with the lowest number. */
   readonly failed: HomeTask | undefined
 }
 
-/** Of tasks whose processor time was measured. */
+/** Resource usage of the tasks whose CPU time was measured. */
 export interface Used {
   readonly tasks: number
   readonly cpuMs: number
@@ -34,36 +34,36 @@ export interface Used {
 }
 
 interface Entry {
-  /** Task records of the job, and its own record. */
+  /** Number of the job's task records, plus its own record. */
   records: number
   readonly states: Record<TaskState, number>
-  /** Undefined: none has failed; NaN: it has to be looked up. */
+  /** Undefined if no task has failed; NaN if the value must be recomputed. */
   firstFailed: number | undefined
-  /** Numbers of tasks that failed, or that a host has. */
+  /** Numbers of the tasks that have failed or are at a host. */
   readonly telling: Set<number>
-  /** Its peak is NaN when it has to be looked up. */
+  /** Its peak is NaN if it must be recomputed. */
   used: Used
 }
 
 export interface Overview {
   readonly lists: KeptLists
-  /** Before the writes are applied to the tables. */
+  /** Must be called before the writes are applied to the tables. */
   writing(writes: readonly Write[]): void
   countsOf(job: JobId): JobCounts
-  /** Numbers of tasks that failed or have not ended at their host, in no order. */
+  /** Returns the numbers of the tasks that have failed or are still at a host, unordered. */
   tellingOf(job: JobId): ReadonlySet<number>
   usedOf(job: JobId): Used
-  /** Ids by time of submission, the newest first; of the same time by id. */
+  /** Returns job ids, newest first and by id within the same time. */
   newestFirst(): Iterable<JobId>
-  /** Ids of jobs that have not ended. */
+  /** Returns the ids of the unfinished jobs. */
   open(): ReadonlySet<JobId>
   active(state: ActiveState, place: Place): number
 }
 
-/** Finds the index of given tables. */
+/** The index of each set of tables. */
 const overviews = new WeakMap<Tables, Overview>()
 
-/** Undefined for tables without a loop. */
+/** Returns undefined for tables that do not belong to a loop. */
 export function overviewOf(tables: Tables): Overview | undefined {
   return overviews.get(tables)
 }
@@ -86,7 +86,7 @@ function activeState({ state, report }: HomeTask): ActiveState | undefined {
 
 const nothingUsed: Used = { tasks: 0, cpuMs: 0, ranMs: 0, memoryBytesPeak: 0 }
 
-/** What tasks used, by their records. */
+/** Sums the resource usage in task records. */
 export function usedBy(tasks: readonly HomeTask[]): Used {
   return tasks.reduce((all, task) => withTask(all, task, 1), nothingUsed)
 }
@@ -95,16 +95,16 @@ function withTask(used: Used, { report }: HomeTask, by: 1 | -1): Used {
   if (report?.cpu_ms === undefined) return used
   const ranMs = Math.max(0, report.ended_ms - report.started_ms)
   const peak = (report.memory_kib ?? 0) * 1_024
-  const { memoryBytesPeak: most } = used
+  const { memoryBytesPeak: max } = used
   return {
     tasks: used.tasks + by,
     cpuMs: used.cpuMs + by * report.cpu_ms,
     ranMs: used.ranMs + by * ranMs,
-    memoryBytesPeak: by === 1 ? Math.max(most, peak) : peak > 0 && peak === most ? NaN : most,
+    memoryBytesPeak: by === 1 ? Math.max(max, peak) : peak > 0 && peak === max ? NaN : max,
   }
 }
 
-/** What a task has used stays the same while its results come back. */
+/** A task's usage does not change while its results are being returned. */
 function isSameUse(old: HomeTask['report'], now: HomeTask['report']): boolean {
   return (
     old === now ||
@@ -126,7 +126,7 @@ export function countTasks(tasks: readonly HomeTask[]): JobCounts {
   return { states, failed: tasks.find(({ state }) => state === 'failed') }
 }
 
-/** Counts the records that are there, and then every change. */
+/** Builds the index from the existing records. It is then updated on every write. */
 export function openOverview(tables: Tables, own: string): Overview {
   const entries = new Map<JobId, Entry>()
   const order: Pick<Job, 'id' | 'submittedEpochMs'>[] = []
@@ -171,15 +171,15 @@ export function openOverview(tables: Tables, own: string): Overview {
   const noteJob = (old: Job | undefined, now: Job | undefined): void => {
     const { id } = (now ?? old)!
     if (!old && now) {
-      order.splice(placeOf(order, now), 0, { id, submittedEpochMs: now.submittedEpochMs })
+      order.splice(sortedIndex(order, now), 0, { id, submittedEpochMs: now.submittedEpochMs })
     }
-    if (old && !now) order.splice(placeOf(order, old), 1)
+    if (old && !now) order.splice(sortedIndex(order, old), 1)
     if (now && now.state.kind !== 'ended') open.add(id)
     else open.delete(id)
     entryOf(id).records += Number(now !== undefined) - Number(old !== undefined)
   }
 
-  const forget = (job: JobId): void => {
+  const evict = (job: JobId): void => {
     if (entries.get(job)?.records === 0) entries.delete(job)
   }
 
@@ -189,7 +189,7 @@ export function openOverview(tables: Tables, own: string): Overview {
       if (table === 'jobs') {
         const old = get(tables, 'jobs', key)
         if (old || value !== undefined) noteJob(old, value as Job | undefined)
-        forget(key as JobId)
+        evict(key as JobId)
       } else if (table === 'homeTasks') {
         const [old, now] = [get(tables, 'homeTasks', key), value as HomeTask | undefined]
         const job = (now ?? old)?.job
@@ -201,7 +201,7 @@ export function openOverview(tables: Tables, own: string): Overview {
           if (old) entry.used = withTask(entry.used, old, -1)
           if (now) entry.used = withTask(entry.used, now, 1)
         }
-        forget(job)
+        evict(job)
       }
     }
   }
@@ -213,7 +213,7 @@ export function openOverview(tables: Tables, own: string): Overview {
     entry.used = withTask(entry.used, task, 1)
   }
 
-  /** Seldom: where the largest one has gone. */
+  /** A full scan, needed only after the task with the highest peak was removed. */
   const tasksOf = (job: JobId): HomeTask[] =>
     [
       ...((tables.get('homeTasks') ?? new Map<string, unknown>()).values() as Iterable<HomeTask>),
@@ -257,8 +257,8 @@ export function openOverview(tables: Tables, own: string): Overview {
   return overview
 }
 
-/** The index of a job in the order from the oldest to the newest. */
-function placeOf(
+/** Returns a job's position in the order from oldest to newest. */
+function sortedIndex(
   order: readonly Pick<Job, 'id' | 'submittedEpochMs'>[],
   job: Pick<Job, 'id' | 'submittedEpochMs'>,
 ): number {

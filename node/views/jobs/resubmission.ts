@@ -1,5 +1,5 @@
-// What an earlier job was, as the web console is told to hand it in again: its script, and the
-// options that do not stand in the script. What cannot be an option there is named.
+// Converts an earlier job to a console draft for resubmission: its script, and the options that the
+// script does not set. Settings that cannot be expressed as console options are listed.
 
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import {
@@ -12,8 +12,8 @@ import { constraintFields } from '../../../protocol/rules/jobs/constraints.ts'
 import type { JobChange } from '../../../protocol/rules/jobs/request.ts'
 import type { AgainResponse, DraftJob } from '../../http/api/drafts.ts'
 
-/** What `gridnode submit -- COMMAND` hands in. */
-const ofCommand = '#!/bin/sh\nexec "$@"\n'
+/** The script that `gridnode submit -- COMMAND` submits. */
+const commandScript = '#!/bin/sh\nexec "$@"\n'
 
 type Field = keyof WishedJob
 
@@ -38,8 +38,8 @@ const plainFields: readonly (readonly [
   [
     'at-most',
     'at_most',
-    ({ at_most: most = {} }) =>
-      Object.entries(most)
+    ({ at_most: max = {} }) =>
+      Object.entries(max)
         .map(([name, amount]) => `${name.replace('_', '-')}=${creditsText(amount)}`)
         .join(','),
   ],
@@ -50,7 +50,7 @@ const plainFields: readonly (readonly [
   ['sites', 'sites', ({ sites }) => sites.join(',')],
   ['queue', 'queue', ({ queue = '' }) => queue],
   ['project', 'project', ({ project = '' }) => project],
-  ['sites-max', 'sites_max', ({ sites_max: most = 0 }) => (most === 0 ? '' : String(most))],
+  ['sites-max', 'sites_max', ({ sites_max: max = 0 }) => (max === 0 ? '' : String(max))],
   ['start-within', 'start_within_seconds', (job) => secondsText(job.start_within_seconds)],
   ['priority', 'priority', ({ priority }) => (priority === undefined ? '' : String(priority))],
   [
@@ -61,66 +61,66 @@ const plainFields: readonly (readonly [
   ['notify', 'notify', ({ notify = [] }) => notify.join(',')],
   ['notify-to', 'notify_to', ({ notify_to: address = '' }) => address],
 ]
-/** Of another time, or of a command that the page does not have. */
-const leftOutFields: readonly (readonly [words: string, field: Field])[] = [
-  ['the jobs that it waited for', 'after'],
-  ['when it was to begin', 'begin_ms'],
-  ['its deadline', 'deadline_ms'],
-  ['by when it was to start', 'start_by_ms'],
-  ['what becomes of late tasks', 'late'],
-  ['that it is held at first', 'hold'],
-  ['whether tasks run again', 'rerun'],
-  ['its nodes', 'chunks'],
-  ['the files of its output', 'streams'],
-  ['the directory that it sees', 'seen_at'],
-  ['the variables of its scheduler', 'dialect'],
+/** Settings that were specific to the earlier submission, or that the console has no option for. */
+const omittedFields: readonly (readonly [label: string, field: Field])[] = [
+  ['dependencies', 'after'],
+  ['begin time', 'begin_ms'],
+  ['deadline', 'deadline_ms'],
+  ['latest start time', 'start_by_ms'],
+  ['handling of late tasks', 'late'],
+  ['initial job hold', 'hold'],
+  ['rerun setting', 'rerun'],
+  ['node requests', 'chunks'],
+  ['output file names', 'streams'],
+  ['working directory', 'seen_at'],
+  ['scheduler environment variables', 'dialect'],
 ]
-/** A job of several nodes has these from its script alone. */
+/** A multi-node job takes these only from its script. */
 const sizes: readonly Field[] = ['cores', 'memory_mib', 'gpus']
 
-/** What an owner has altered; 0 takes a wish back. */
+/** Returns the owner's changes to a job. A value of 0 removes a constraint. */
 export function alteredIn(changed: JobChange): Partial<WishedJob> {
   return Object.fromEntries(
     Object.entries(changed).filter(([name, value]) => !(name in constraintFields) || value !== 0),
   )
 }
 
-/** @param scripted what the script alone would be; undefined when it cannot be read */
+/** @param scripted the job that the script alone would produce; undefined if it cannot be parsed */
 export function jobAgain(
   job: WishedJob,
   scripted: DraftJob | undefined,
 ): Omit<AgainResponse, 'inputs' | 'inputsGone'> {
-  const said = { ...scripted?.document, ...scripted?.wishes }
-  const isSaid = (field: Field): boolean =>
-    !(job.chunks && sizes.includes(field)) && !isSame(job[field], said[field])
+  const fromScript = { ...scripted?.document, ...scripted?.wishes }
+  const differsFromScript = (field: Field): boolean =>
+    !(job.chunks && sizes.includes(field)) && !isSame(job[field], fromScript[field])
   const options = plainFields
-    .filter(([, field]) => isSaid(field))
+    .filter(([, field]) => differsFromScript(field))
     .map(([name, , text]) => ({ name, value: text(job) }))
     .filter(({ value }) => value !== '')
-  // A script may name other jobs and times by now than it did then.
+  // The script's dependencies and times may now resolve differently than they did then.
   const inScript = new Set([
     ...Object.keys(scripted?.moments ?? {}),
-    ...(said['after'] === undefined ? [] : ['after']),
+    ...(fromScript['after'] === undefined ? [] : ['after']),
   ])
-  const leftOut = leftOutFields
-    .filter(([, field]) => isThere(job[field]) && isSaid(field) && !inScript.has(field))
-    .map(([words]) => words)
-  if (isSaid('outputs')) {
+  const leftOut = omittedFields
+    .filter(([, field]) => isSet(job[field]) && differsFromScript(field) && !inScript.has(field))
+    .map(([label]) => label)
+  if (differsFromScript('outputs')) {
     options.push(...job.outputs.map((value) => ({ name: 'out', value })))
   }
-  if (isSaid('environment')) {
+  if (differsFromScript('environment')) {
     options.push(
       ...job.environment.map(({ name, value }) => ({ name: 'env', value: `${name}=${value}` })),
     )
   }
   const args = job.args.map(quotedWord).join(' ')
   const rest = { options, ...(leftOut.length > 0 && { leftOut }) }
-  return job.script === ofCommand
+  return job.script === commandScript
     ? { script: `#!/bin/sh\n${args}\n`, args: '', ...rest }
     : { script: job.script, args, ...rest }
 }
 
-function isThere(value: WishedJob[Field]): boolean {
+function isSet(value: WishedJob[Field]): boolean {
   return value !== undefined && !(Array.isArray(value) && value.length === 0)
 }
 
@@ -128,7 +128,9 @@ function creditsText(amount: bigint): string {
   return formatCredits(amount).replace(' cr', '')
 }
 
-/** `5m`, as one would type it, if that is all of it. */
+/**
+ * Formats a duration as a user would type it, such as `5m`, or in seconds if that would be inexact.
+ */
 function secondsText(seconds: number): string {
   const text = formatDuration(seconds)
   return parseDurationSeconds(text) === seconds ? text : `${seconds}s`

@@ -1,4 +1,5 @@
-// Resumable downloads of a job's results: one file, or all as an archive made while it is sent.
+// Resumable downloads of a job's results: a single file, or all files as a tar archive generated on
+// the fly.
 
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
@@ -14,7 +15,7 @@ import { tarEnd, tarHead, tarPadding, type TarEntry } from './tar.ts'
 /** @throws CHUNK_MISSING, TREE_REFUSED */
 export async function resultsTar(tables: Tables, store: ChunkStore, job: Job): Promise<FileStream> {
   const entries = await resultList(tables, store, job, { directories: true })
-  // It unpacks into the folder that `gridnode fetch` makes.
+  // The archive unpacks into the same directory that `gridnode fetch` creates.
   const placed = (entry: TarEntry): TarEntry => ({
     ...entry,
     path: `${job.id}/${entry.path}${entry.directory ? '/' : ''}`,

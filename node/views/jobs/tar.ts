@@ -1,8 +1,8 @@
-// Writes the frame of a tar archive (POSIX.1-2001, pax), whose files are sent one after another.
-// Names that an older reader might take for something else stand in a header of their own.
+// Writes the headers and padding of a streamed tar archive (POSIX.1-2001, pax). Names that an older
+// reader might misinterpret go in an extended header.
 
 const block = 512
-/** The largest size that the plain header can tell. */
+/** The largest size that a ustar header can represent. */
 const plainSizeMax = 8 ** 11 - 1
 const plainPath = /^[\x20-\x7e]{1,100}$/
 
@@ -13,7 +13,7 @@ export interface TarEntry {
   readonly directory?: boolean
 }
 
-/** What stands before the bytes of an entry. */
+/** Returns the header blocks that precede an entry's data. */
 export function tarHead(entry: TarEntry, epochMs: number): Uint8Array {
   const { path, sizeBytes } = entry
   const own = { ...entry, name: path, seconds: Math.floor(epochMs / 1_000) }
@@ -34,14 +34,14 @@ export function tarHead(entry: TarEntry, epochMs: number): Uint8Array {
   ])
 }
 
-/** Zeros up to the next block. */
+/** Returns the zeros that pad an entry to the next block boundary. */
 export function tarPadding(sizeBytes: number): Uint8Array {
   return new Uint8Array((block - (sizeBytes % block)) % block)
 }
 
 export const tarEnd = new Uint8Array(2 * block)
 
-/** `28 path=größe.txt`, where the first number counts itself. */
+/** Formats a pax record such as `28 path=größe.txt`. The length includes its own digits. */
 function record(name: string, value: string): string {
   const rest = ` ${name}=${value}\n`
   const bytes = Buffer.byteLength(rest)

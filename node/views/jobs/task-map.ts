@@ -1,5 +1,5 @@
-// The map of a job's tasks: as many fields as are asked for, in each of which the worst state
-// shows. It costs as much as what has failed or is on its way, not as much as the job has tasks.
+// Builds the task map of a job: the requested number of cells (`fields`), each showing the worst
+// state of its tasks. The cost depends on the number of failed and active tasks, not on the total.
 
 import { limits } from '../../../protocol/base/limits.ts'
 import {
@@ -16,21 +16,21 @@ import type { TaskMap } from '../../http/api/console.ts'
 import { get } from '../../loop/tables.ts'
 import { overviewOf } from './overview.ts'
 
-/** The worst first. */
+/** Worst first. */
 const states = ['failed', 'cancelled', 'running', 'returning', 'queued', 'waiting', 'done'] as const
 const rankOf = (state: HomeTask['state']): number => states.indexOf(state)
 
 export function taskMap(tables: Tables, job: Job, fieldsMax: number): TaskMap {
-  const said = get(tables, 'jobNotes', job.id)?.document.tasks ?? ''
-  const all = parseRanges(said, { last: limits.taskNumberMax }) ?? []
+  const taskRanges = get(tables, 'jobNotes', job.id)?.document.tasks ?? ''
+  const all = parseRanges(taskRanges, { last: limits.taskNumberMax }) ?? []
   const tasksEach = Math.max(1, Math.ceil(job.total / fieldsMax))
   const fields = fieldsOf(all, tasksEach)
   const worst = fields.map(() => rankOf('done'))
   const note = (field: number, state: HomeTask['state']): void => {
     worst[field] = Math.min(worst[field]!, rankOf(state))
   }
-  const place = placesIn(all)
-  const fieldOf = (task: number): number => Math.floor(place(task) / tasksEach)
+  const positionOf = positionsIn(all)
+  const fieldOf = (task: number): number => Math.floor(positionOf(task) / tasksEach)
   const unplaced = addRanges(job.waiting, job.parked)
   for (const [first, last] of unplaced) {
     for (let field = fieldOf(first); field <= fieldOf(last); field++) note(field, 'waiting')
@@ -51,7 +51,10 @@ export function taskMap(tables: Tables, job: Job, fieldsMax: number): TaskMap {
   }
 }
 
-/** No index has them. Most often all that is left of a job was cancelled at once. */
+/**
+ * Marks the cells with cancelled tasks, which are not indexed. Usually all remaining tasks were
+ * cancelled together, so each range is scanned from its end.
+ */
 function noteCancelled(
   tables: Tables,
   { id }: Job,
@@ -66,7 +69,7 @@ function noteCancelled(
   },
 ): void {
   const cancelled = rankOf('cancelled')
-  // What no host ever had has no record.
+  // A task that was never placed has no record.
   const isCancelled = (task: number): boolean => {
     const known = get(tables, 'homeTasks', taskKey(id, task))
     return known ? known.state === 'cancelled' : !rangesHave(unplaced, task)
@@ -81,27 +84,27 @@ function noteCancelled(
   }
 }
 
-/** Cuts ranges into parts of so many numbers. */
+/** Splits ranges into groups of `size` numbers. */
 function fieldsOf(all: Ranges, size: number): readonly Ranges[] {
   const fields: [number, number][][] = []
-  let room = 0
+  let free = 0
   for (const [first, last] of all) {
     for (let from = first; from <= last;) {
-      if (room === 0) {
+      if (free === 0) {
         fields.push([])
-        room = size
+        free = size
       }
-      const to = Math.min(last, from + room - 1)
+      const to = Math.min(last, from + free - 1)
       fields.at(-1)!.push([from, to])
-      room -= to - from + 1
+      free -= to - from + 1
       from = to + 1
     }
   }
   return fields
 }
 
-/** How many numbers of the ranges are below one of theirs. */
-function placesIn(all: Ranges): (number: number) => number {
+/** Returns a function that maps a number in the ranges to its zero-based position. */
+function positionsIn(all: Ranges): (number: number) => number {
   const before: number[] = []
   let sum = 0
   for (const [first, last] of all) {

@@ -1,5 +1,5 @@
-// Tasks of a job page by page, in order of their numbers. A call looks at a bounded number of them,
-// however rare those are that are asked for.
+// Lists a job's tasks page by page, in order of their numbers. Each call scans a bounded number of
+// tasks, even if few of them match.
 
 import type { JobId } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
@@ -13,12 +13,12 @@ import { numbersOf, taskRow } from './job-view.ts'
 import { overviewOf } from './overview.ts'
 
 export const taskPageMax = 200
-const lookedAtMax = 20_000
+const scannedMax = 20_000
 
 export function taskPage(
   tables: Tables,
   { id }: Job,
-  asked: {
+  query: {
     readonly state: TaskRow['state'] | undefined
     readonly site: string | undefined
     readonly from: number
@@ -26,27 +26,27 @@ export function taskPage(
   },
 ): TasksPage {
   const rows: TaskRow[] = []
-  let left = lookedAtMax
-  for (const number of numbersFrom(tables, id, asked)) {
-    if (rows.length >= asked.limit || left-- === 0) return { rows, next: number }
+  let left = scannedMax
+  for (const number of numbersFrom(tables, id, query)) {
+    if (rows.length >= query.limit || left-- === 0) return { rows, next: number }
     const task = get(tables, 'homeTasks', taskKey(id, number))
     if (!task) continue
     const row = taskRow(task)
-    const { state = row.state, site = row.site } = asked
+    const { state = row.state, site = row.site } = query
     if (state === row.state && site === row.site) rows.push(row)
   }
   return { rows }
 }
 
-/** Few tasks have failed or are at their hosts, and the index knows them. */
+/** Uses the index for the states that it covers: failed tasks and those at a host. */
 function numbersFrom(
   tables: Tables,
   id: JobId,
   { state, from }: { readonly state: TaskRow['state'] | undefined; readonly from: number },
 ): Iterable<number> {
   const index = overviewOf(tables)
-  const isTold = state !== undefined && !['waiting', 'done', 'cancelled'].includes(state)
-  if (index && isTold) {
+  const isIndexed = state !== undefined && !['waiting', 'done', 'cancelled'].includes(state)
+  if (index && isIndexed) {
     return Uint32Array.from(index.tellingOf(id))
       .sort()
       .filter((number) => number >= from)

@@ -1,4 +1,4 @@
-// Shows watchers of a job how far its transfers are, at a readable pace.
+// Reports transfer progress to the watchers of a job, at a limited rate.
 
 import type { HomeParts } from '../../home/home-work.ts'
 import type { Loop } from '../../loop/loop.ts'
@@ -14,7 +14,7 @@ export function progressOf(
   onProgress: HomeParts['onProgress']
 } {
   const served = new Map<string, number>()
-  const tell = paced((job, event) => watchers.happened(job, event))
+  const emit = paced((job, event) => watchers.happened(job, event))
   return {
     onServed(contract, bytes) {
       const record = get(loop.tables, 'homeContracts', contract)
@@ -26,11 +26,11 @@ export function progressOf(
       const bytesDone = Math.min(bytesTotal, (served.get(contract) ?? 0) + bytes)
       served.set(contract, bytesDone)
       const { host: site, job } = record
-      tell(job, { kind: 'transfer', direction: 'in', site, bytesDone, bytesTotal })
+      emit(job, { kind: 'transfer', direction: 'in', site, bytesDone, bytesTotal })
       if (bytesDone >= bytesTotal) served.delete(contract)
     },
     onProgress(job, site, { bytesDone, bytesTotal }) {
-      tell(job, { kind: 'transfer', direction: 'out', site, bytesDone, bytesTotal })
+      emit(job, { kind: 'transfer', direction: 'out', site, bytesDone, bytesTotal })
     },
   }
 }

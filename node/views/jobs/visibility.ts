@@ -10,7 +10,7 @@ import type { JobDetail, JobSummary, TaskRow, WhyResponse } from '../../http/api
 import type { Viewer } from '../../http/caller.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 
-/** `user` is only a claim at a socket, so access depends on `key`. Both are '' without a key. */
+/** On a socket, `user` is unverified, so access depends on `key`. Both are '' without a key. */
 export type UserReader = Pick<Viewer, 'user' | 'key' | 'isAdmin' | 'others'>
 
 /** An `unrestricted` reader sees all jobs in full, and owns none. */
@@ -19,18 +19,18 @@ export type Reader = UserReader | 'unrestricted'
 /** What a response reveals of a job. Only its owner and operators have `control`. */
 export type JobPart = 'control' | 'contents' | 'summary'
 
-/** [NAME-4] Whether this key, or another key of the same user, signed the job. */
+/** [NAME-4] Returns whether this key, or another key of the same user, signed the job. */
 export function isOwn(tables: Tables, job: string, key: string): boolean {
   const owner = get(tables, 'jobNotes', job)?.document.key
   return owner !== undefined && speaksFor(viewOf(tables), key, owner)
 }
 
-/** Whether jobs of other users do not exist for this reader. */
+/** Returns whether the jobs of other users are hidden from this reader. */
 export function seesOnlyOwn(reader: Reader): reader is UserReader {
   return reader !== 'unrestricted' && !reader.isAdmin && reader.others === 'none'
 }
 
-/** The reader's name if the site has confirmed it, otherwise ''. */
+/** Returns the reader's name if the site has verified it, otherwise ''. */
 export function provenName(tables: Tables, { key }: UserReader): string {
   const known = get(tables, 'keys', key)
   return known?.state === 'good' ? known.user : ''
@@ -55,12 +55,12 @@ function publicNote({ wait }: Pick<JobSummary, 'wait'>): string {
   return wait ? `pending: ${wait.reason.replaceAll('_', ' ')}` : ''
 }
 
-/** The reason code and the exit code remain. */
+/** Removes the free text. The reason code and the exit code remain. */
 export function publicTask({ detail: _, ...row }: TaskRow): TaskRow {
   return row
 }
 
-/** Takes the result of `asSeen`. */
+/** Removes the private fields from a result of `asSeen`. */
 export function publicDetail(detail: JobDetail): JobDetail {
   const { streams: _, unreturned: _files, asked: _asked, givenBack: _back, ...rest } = detail
   return {

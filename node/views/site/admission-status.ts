@@ -1,4 +1,5 @@
-// Tells why a site takes no new work now, for `gridnode version`, `health` and the metrics.
+// Determines why a site currently accepts no new work, for `gridnode version`, `health` and the
+// metrics.
 
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { whyNoWorkTaken } from '../../../protocol/machine/host/refusals.ts'
@@ -10,12 +11,12 @@ export interface NoWork {
   readonly reason: string
 }
 
-/** The administrator has drained the site while it runs. */
+/** Returns the reason if the administrator has drained the running site. */
 export function drainedByHand(tables: Tables): NoWork | undefined {
   return get(tables, 'drained', 'own')
 }
 
-/** The scheduler refuses every submission, or gives no core to any task. */
+/** Returns the reason if the scheduler rejects every submission or provides no cores. */
 export function refusedWork(tables: Tables, now: number): NoWork | undefined {
   return whyNoWorkTaken({ view: viewOf(tables), now }) ?? emptyFor(get(tables, 'capacity', 'own'))
 }

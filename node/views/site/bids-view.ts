@@ -1,4 +1,4 @@
-// The last calls for bids of other sites, as `gridnode bids` shows them.
+// Lists recent calls for bids from other sites, for `gridnode bids`.
 
 import type { Tables } from '../../../protocol/base/tables.ts'
 import type { AnsweredCall, CallOutcome } from '../../../protocol/machine/model/host-records.ts'
@@ -26,10 +26,10 @@ export function bidsAnswer(
   }
 }
 
-function rowOf({ asked, outcome, ...call }: AnsweredCall): CallRow {
+function rowOf({ asked: price, outcome, ...call }: AnsweredCall): CallRow {
   return {
     ...call,
-    ...(asked && { factorPermille: asked.factorPermille, taskPrice: String(asked.task) }),
+    ...(price && { factorPermille: price.factorPermille, taskPrice: String(price.task) }),
     outcome: outcome.kind,
     ...(outcome.kind === 'won' && { wonTasks: outcome.tasks }),
     ...(outcome.kind === 'refused' && {

@@ -1,5 +1,5 @@
-// Estimates how far this machine's clock is from those of other sites. Their signed offers say when
-// they were made, and we know when they arrived.
+// Estimates the offset of this machine's clock from those of other sites, by comparing the
+// timestamps of their signed offers with the arrival times.
 
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
@@ -7,19 +7,19 @@ import { get, sorted } from '../../loop/tables.ts'
 
 export interface ClockOffset {
   readonly site: SiteName
-  /** Positive: our clock is ahead of theirs. */
+  /** Positive if the local clock is ahead. */
   readonly aheadMs: number
 }
 
-/** Only for linked sites, which send an offer as soon as it is made. */
+/** Covers only linked sites, which send an offer as soon as they create it. */
 export function clockOffsets(tables: Tables, own: SiteName): ClockOffset[] {
   return sorted(tables, 'links').flatMap(([name]): ClockOffset[] => {
     const site = name as SiteName
-    const kept = site === own ? undefined : get(tables, 'offers', site)
-    if (!kept) return []
-    const ageMs = kept.receivedEpochMs - kept.offer.at
-    // A new connection brings the last offer, which may be a quarter of its validity old.
-    const oldMs = (kept.offer.valid_seconds * 1000) / 4
+    const stored = site === own ? undefined : get(tables, 'offers', site)
+    if (!stored) return []
+    const ageMs = stored.receivedEpochMs - stored.offer.at
+    // A new connection delivers the last offer, whose age may be up to a quarter of its validity.
+    const oldMs = (stored.offer.valid_seconds * 1000) / 4
     return [{ site, aheadMs: ageMs > 0 ? Math.max(0, ageMs - oldMs) : ageMs }]
   })
 }

@@ -1,4 +1,4 @@
-// What the jobs of a person have cost, day by day, and how much of it was for tasks that failed.
+// Computes a user's spending by day, and the part of it spent on failed tasks.
 
 import { lostOf } from '../../../protocol/accounting/failed-task-cost.ts'
 import { monthStart } from '../../../protocol/base/months.ts'
@@ -26,7 +26,7 @@ export function spentDays(
   for (const record of ((tables.get('jobUsage') ?? new Map()) as Map<string, JobUsage>).values()) {
     if (record.user !== user) continue
     const { job, name, tasks, failed, core_s, failed_s, amount, month, ran } = record
-    // A bill that came in the month after the last task counts at its beginning.
+    // A charge that arrived in the month after the last task is dated to the start of that month.
     const at = today - Math.floor((ran?.endedEpochMs ?? monthStart(month)) / dayMs)
     if (at < 0 || at >= daysShown) continue
     days[daysShown - 1 - at]! += amount
@@ -48,7 +48,7 @@ export function spentDays(
     row.money += part
     row.of += amount
   }
-  const most = [...jobs.values()]
+  const costliest = [...jobs.values()]
     .filter(({ money }) => money > 0n)
     .toSorted((a, b) => Number(b.money - a.money))
     .slice(0, jobsShown)
@@ -58,7 +58,7 @@ export function spentDays(
       amount: String(amount),
     })),
     lost: String(lost),
-    lostBy: most.map(({ money, of, ...row }): LostRow => {
+    lostBy: costliest.map(({ money, of, ...row }): LostRow => {
       const known = get(tables, 'jobs', row.job)
       const cause = known && overviewOf(tables)?.countsOf(known.id).failed?.detail
       return {

@@ -1,4 +1,4 @@
-// Shows the federation as this site knows it: policy, allocations, and cosignatures of this site's
+// Builds this site's view of the federation: policy, allocations, and cosignatures of the local
 // log.
 
 import { compareBytes, type SiteName } from '../../../protocol/base/ids.ts'
@@ -17,7 +17,8 @@ export function federationView(tables: Tables, self: SiteName): FederationRespon
     grantee: grant.grantee,
     authority: grant.authority,
     amount: String(grant.amount),
-    // Only the grantee's own log has all holds on the allocation. It reports to the authority.
+    // Only the grantee's log has all credit holds on the allocation. The grantee reports them to
+    // the authority.
     ...sumsOf(grant, grant.grantee === self ? grant : view.get('allocationUsage', sid)),
     startsEpochMs: grant.startsEpochMs,
     untilEpochMs: grant.untilEpochMs,

@@ -1,4 +1,4 @@
-// Jobs of other sites that run here: whose they are, and which of them an id means.
+// Lists the guest jobs at this site, and resolves an id to one of them.
 
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
@@ -9,9 +9,9 @@ import type { ApiRefusal } from '../../http/refusal.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 
 const localIdsMax = 100
-const overPhases: ReadonlySet<HostPhase> = new Set(['settling', 'claimed', 'settled'])
+const finishedPhases: ReadonlySet<HostPhase> = new Set(['settling', 'claimed', 'settled'])
 
-/** What of a job is here under one contract. */
+/** The part of a job that is at this site under one contract. */
 export interface Guest {
   readonly row: GuestRow
   readonly tranches: readonly HostTranche[]
@@ -20,13 +20,13 @@ export interface Guest {
 function guestsHere(tables: Tables, own: SiteName): Guest[] {
   const open = [...viewOf(tables).entries('hostTranches')]
     .map(([, tranche]) => tranche)
-    .filter(({ home, phase, open }) => home !== own && open > 0 && !overPhases.has(phase))
+    .filter(({ home, phase, open }) => home !== own && open > 0 && !finishedPhases.has(phase))
   return [...Map.groupBy(open, ({ contract }) => contract)]
     .flatMap(([, tranches]) => guestOf(tables, tranches) ?? [])
     .sort((a, b) => a.row.sinceEpochMs - b.row.sinceEpochMs)
 }
 
-/** Undefined until the home has said which job it is. */
+/** Returns undefined until the home has sent the job document. */
 function guestOf(tables: Tables, tranches: readonly HostTranche[]): Guest | undefined {
   const [first] = tranches
   const contract = first && get(tables, 'hostContracts', first.contract)
@@ -55,7 +55,7 @@ function guestOf(tables: Tables, tranches: readonly HostTranche[]): Guest | unde
   return { row, tranches }
 }
 
-/** A tranche that runs keeps the scheduler's id in its detail. */
+/** A running tranche stores its scheduler id in `detail`. */
 function localIdOf({ phase, detail }: HostTranche): string[] {
   return phase === 'running' && detail !== '' ? [detail] : []
 }
@@ -66,8 +66,8 @@ export function guestsAnswer(tables: Tables, own: SiteName, limit: number): Gues
 }
 
 /**
- * The guest that `id` names: by the scheduler's id, by the name `gn-…` that the scheduler shows, or
- * by the first digits of the job's id.
+ * Finds a guest job by its scheduler id, by the name `gn-…` that the scheduler shows, or by a
+ * prefix of its job id.
  */
 export function guestNamed(tables: Tables, own: SiteName, id: string): Outcome<Guest, ApiRefusal> {
   const all = guestsHere(tables, own)
@@ -81,11 +81,14 @@ export function guestNamed(tables: Tables, own: SiteName, id: string): Outcome<G
   const jobs = new Set(found.map(({ row }) => `${row.job} of ${row.home}`))
   if (jobs.size > 1) {
     const named = [...jobs].slice(0, 5).join(', ')
-    return refuse({ reason: 'ambiguous', detail: `${id} may be ${named}; give the whole id` })
+    return refuse({
+      reason: 'ambiguous',
+      detail: `${id} is ambiguous: it matches ${named}; specify the complete id`,
+    })
   }
   const [first] = found
   if (!first) {
-    const detail = `no job of another site is called ${id} here; see gridnode guests`
+    const detail = `guest job ${id} not found; see gridnode guests`
     return refuse({ reason: 'not_found', detail })
   }
   return ok({ ...first, tranches: found.flatMap(({ tranches }) => tranches) })

@@ -1,7 +1,7 @@
-// The file of the history: rows of places for three numbers each, one place for each moment, which
-// is written again when the time comes round.
+// The history file format: rows of ring buffers, with one slot of three numbers per time step. A
+// slot is overwritten when the ring wraps around.
 //
-// Invariant: what a crash leaves half written reads as no value.
+// Invariant: a slot that a crash leaves half written reads as empty.
 
 import type { FileHandle } from 'node:fs/promises'
 
@@ -13,7 +13,7 @@ export interface RingPoint {
 export type Numbers = readonly [number, number, number]
 
 const minuteMs = 60_000
-/** The first has the values as they were, the second those of each hour. */
+/** The first ring has the raw samples, the second has hourly values. */
 export const rings = [
   { stepMs: 5 * minuteMs, places: 576, at: 0 },
   { stepMs: 60 * minuteMs, places: 2_160, at: 576 },
@@ -29,13 +29,13 @@ export function slotOf({ stepMs }: Ring, epochMs: number): number {
   return Math.floor(epochMs / stepMs)
 }
 
-/** Who asks for two days means the finer values. */
+/** Selects the ring for a query. A range of up to about two days gets the finer one. */
 export function ringSince(fromEpochMs: number, now: number): Ring {
   const [fine, coarse] = rings
   return fromEpochMs >= now - fine.stepMs * fine.places - coarse.stepMs ? fine : coarse
 }
 
-const placeOf = (row: number, ring: Ring, slot: number): number =>
+const offsetOf = (row: number, ring: Ring, slot: number): number =>
   row * rowBytes + nameBytes + (ring.at + (slot % ring.places)) * pointBytes
 
 export async function writePoint(
@@ -49,10 +49,10 @@ export async function writePoint(
   for (const [at, value] of [slot, ...numbers].entries()) {
     bytes.writeUInt32BE(Math.min(numberMax, Math.max(0, value)), at * 4)
   }
-  await file.write(bytes, 0, pointBytes, placeOf(row, ring, slot))
+  await file.write(bytes, 0, pointBytes, offsetOf(row, ring, slot))
 }
 
-/** Of the moment that `epochMs` belongs to; undefined: nothing is known of it yet. */
+/** Reads the slot that contains `epochMs`. Returns undefined if it has no value yet. */
 export async function readPoint(
   file: FileHandle,
   row: number,
@@ -61,11 +61,13 @@ export async function readPoint(
 ): Promise<Numbers | undefined> {
   const slot = slotOf(ring, epochMs)
   const bytes = Buffer.alloc(pointBytes)
-  await file.read(bytes, 0, pointBytes, placeOf(row, ring, slot))
+  await file.read(bytes, 0, pointBytes, offsetOf(row, ring, slot))
   return bytes.readUInt32BE(0) === slot ? numbersAt(bytes, 0) : undefined
 }
 
-/** Oldest first. What is from an earlier round of the ring, or was never written, is left out. */
+/**
+ * Returns the points, oldest first. Slots from an earlier cycle and unwritten slots are skipped.
+ */
 export async function readRing(
   file: FileHandle,
   row: number,
@@ -73,21 +75,21 @@ export async function readRing(
   at: number,
 ): Promise<RingPoint[]> {
   const bytes = Buffer.alloc(ring.places * pointBytes)
-  await file.read(bytes, 0, bytes.length, placeOf(row, ring, 0))
+  await file.read(bytes, 0, bytes.length, offsetOf(row, ring, 0))
   const newest = slotOf(ring, at)
   const points: RingPoint[] = []
   for (let slot = newest - ring.places + 1; slot <= newest; slot++) {
-    const place = (slot % ring.places) * pointBytes
-    if (bytes.readUInt32BE(place) !== slot) continue
-    points.push({ epochMs: slot * ring.stepMs, numbers: numbersAt(bytes, place) })
+    const offset = (slot % ring.places) * pointBytes
+    if (bytes.readUInt32BE(offset) !== slot) continue
+    points.push({ epochMs: slot * ring.stepMs, numbers: numbersAt(bytes, offset) })
   }
   return points
 }
 
-function numbersAt(bytes: Buffer, place: number): Numbers {
+function numbersAt(bytes: Buffer, offset: number): Numbers {
   return [
-    bytes.readUInt32BE(place + 4),
-    bytes.readUInt32BE(place + 8),
-    bytes.readUInt32BE(place + 12),
+    bytes.readUInt32BE(offset + 4),
+    bytes.readUInt32BE(offset + 8),
+    bytes.readUInt32BE(offset + 12),
   ]
 }

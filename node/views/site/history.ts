@@ -1,9 +1,9 @@
-// Remembers how loaded the sites of the federation were, what they asked and how many cores were
-// free: every five minutes for two days, and by the hour for 90 days. Of this site it also keeps
-// what waited, which calls it has won, and whose tasks have ended.
+// Records the load, price and free cores of the federation's sites: every five minutes for two
+// days, and hourly for 90 days. For this site it also records pending tasks, bid outcomes and
+// finished tasks.
 //
-// Invariants: one file of at most 2.9 MB, whatever happens. It has a row for each of 64 sites, and
-// two more for this one. Without the file a site works as well.
+// Invariants: the history is one file of at most 2.9 MB, with one row for each of 64 sites and two
+// more for this one. The site also works without the file.
 
 import { constants } from 'node:fs'
 import { open, type FileHandle } from 'node:fs/promises'
@@ -28,25 +28,25 @@ import {
 } from './history-rings.ts'
 import { askedCoreHour } from './prices-view.ts'
 
-/** A site as it is now. */
+/** The current values of a site. */
 export interface HistorySample {
   readonly site: string
-  /** Of its cores, in thousandths. */
+  /** Fraction of busy cores, in thousandths. */
   readonly loadPermille: number
   readonly coresFree: number
   /** Microcredits. */
   readonly coreHour: bigint
 }
 
-/** What waits now, and what came of calls and tasks since the last sample. */
+/** The currently pending tasks, and the outcomes of calls and tasks since the last sample. */
 export type OwnSample = Omit<OwnPoint, 'epochMs'>
 
 export interface History {
-  /** Takes what `sample` and `own` give; done by itself every five minutes. */
+  /** Records the values of `sample` and `own`. Runs automatically every five minutes. */
   take(): Promise<void>
-  /** Of this site, up to now. */
+  /** Returns this site's own statistics up to now. */
   readOwn(fromEpochMs: number): Promise<readonly OwnPoint[]>
-  /** Undefined: nothing is known of this site. */
+  /** Returns undefined if the site has no history. */
   read(
     site: string,
     fromEpochMs: number,
@@ -57,11 +57,11 @@ export interface History {
 
 export const historyName = 'history'
 const rowsMax = 64
-/** Behind those of the sites; older versions do not read them. */
+/** These rows follow the site rows. Older versions do not read them. */
 const ownRows = [rowsMax, rowsMax + 1] as const
 const firstMs = 15_000
 
-/** All sites whose offers are known, this one first. */
+/** Samples all sites with a known offer, this one first. */
 export function historySamples(tables: Tables, own: SiteName, epochMs: number): HistorySample[] {
   const all = sorted(tables, 'offers').map(([site, { offer }]) => ({
     site,
@@ -77,16 +77,16 @@ export function openHistory(parts: {
   readonly path: string
   readonly logger: Pick<Logger, 'warn'>
   readonly now?: () => number
-  /** Beyond 64 sites the last ones are left out, until one has been away for 90 days. */
+  /** Sites beyond the first 64 are omitted until a recorded site has been absent for 90 days. */
   sample(): readonly HistorySample[]
   own?(): OwnSample
 }): History {
   const { path, logger, now = () => clock.now() } = parts
   let opening: Promise<{ file: FileHandle; rows: Map<string, number> }> | undefined
-  let isTold = false
-  /** One thing after the other. */
+  let isReported = false
+  /** Serializes access to the file. */
   let last: Promise<unknown> = Promise.resolve()
-  const inTurn = <T>(work: () => Promise<T>): Promise<T> => {
+  const serialize = <T>(work: () => Promise<T>): Promise<T> => {
     const next = last.then(work)
     last = next.catch(() => undefined)
     return next
@@ -100,11 +100,11 @@ export function openHistory(parts: {
 
   const takeOwn = async (file: FileHandle): Promise<void> => {
     const sample = parts.own?.()
-    if (sample) await keepOwn(file, sample, now())
+    if (sample) await writeOwnSample(file, sample, now())
   }
 
   const take = (): Promise<void> =>
-    inTurn(async () => {
+    serialize(async () => {
       const { file, rows } = await opened()
       const at = now()
       await takeOwn(file)
@@ -118,15 +118,15 @@ export function openHistory(parts: {
           if (row !== undefined) await nameRow(file, rows, row, sample.site)
           isFull = row === undefined
         }
-        if (row !== undefined) await keep(file, row, sample, at)
+        if (row !== undefined) await writeSample(file, row, sample, at)
       }
-      isTold = false
+      isReported = false
     }).catch((error: unknown) => {
-      if (!isTold)
-        logger.warn('the history of loads and prices is not kept', {
+      if (!isReported)
+        logger.warn('cannot record the load and price history', {
           error: messageOf(error),
         })
-      isTold = true
+      isReported = true
     })
 
   const first = clock.after(firstMs, () => void take())
@@ -134,7 +134,7 @@ export function openHistory(parts: {
   return {
     take,
     read: (site, fromEpochMs, untilEpochMs) =>
-      inTurn(async () => {
+      serialize(async () => {
         const { file, rows } = await opened()
         const row = rows.get(site)
         if (row === undefined) return undefined
@@ -149,7 +149,7 @@ export function openHistory(parts: {
         }
       }),
     readOwn: (fromEpochMs) =>
-      inTurn(async () => {
+      serialize(async () => {
         const { file } = await opened()
         await takeOwn(file)
         const ring = ringSince(fromEpochMs, now())
@@ -166,8 +166,9 @@ export function openHistory(parts: {
     async stop() {
       first.stop()
       timer.stop()
-      // What has ended since the last sample counts, too.
-      if (opening) await inTurn(async () => takeOwn((await opened()).file)).catch(() => undefined)
+      // Also record the tasks that finished since the last sample.
+      if (opening)
+        await serialize(async () => takeOwn((await opened()).file)).catch(() => undefined)
       await last
       await (await opening?.catch(() => undefined))?.file.close()
     },
@@ -188,8 +189,8 @@ async function openRows(path: string): Promise<{ file: FileHandle; rows: Map<str
 }
 
 /**
- * A row without a site, or else one of a site that has left and of which nothing is remembered any
- * more. Undefined: all rows are taken.
+ * Returns an unused row, or else that of a departed site whose history has expired. Returns
+ * undefined if all rows are in use.
  */
 async function freeRow(
   file: FileHandle,
@@ -205,7 +206,7 @@ async function freeRow(
   return undefined
 }
 
-/** Gives the row to a site, without what was in it. */
+/** Clears a row and assigns it to a site. */
 async function nameRow(
   file: FileHandle,
   rows: Map<string, number>,
@@ -224,7 +225,7 @@ function pointOf({ epochMs, numbers }: RingPoint): HistoryPoint {
   return { epochMs, loadPermille, coresFree, coreHour: String(coreHour) }
 }
 
-async function keep(
+async function writeSample(
   file: FileHandle,
   row: number,
   sample: HistorySample,
@@ -255,8 +256,10 @@ function ownPointOf(
   return { epochMs, tasksWaiting, callsWon, callsLost, tasksOwn, tasksOfOthers, tasksLost }
 }
 
-/** Of a moment it keeps the most that waited, and the sum of what has ended. */
-async function keepOwn(file: FileHandle, sample: OwnSample, epochMs: number): Promise<void> {
+/**
+ * Merges a sample into its slots: the maximum of pending tasks, and the sum of the other counts.
+ */
+async function writeOwnSample(file: FileHandle, sample: OwnSample, epochMs: number): Promise<void> {
   const { tasksWaiting, callsWon, callsLost, tasksOwn, tasksOfOthers, tasksLost } = sample
   for (const ring of rings) {
     const [first, second] = [

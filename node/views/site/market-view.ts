@@ -1,5 +1,5 @@
-// Several sites side by side in the last days: what they asked, how busy they were, and when each
-// has said new prices on its ledger.
+// Compares several sites over recent days: their prices, their load, and when each published new
+// prices on its ledger.
 
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { parseStatement } from '../../../protocol/rules/ledger/statement.ts'
@@ -10,10 +10,10 @@ import type { Store } from '../../store/level.ts'
 import type { History } from './history.ts'
 
 const [minuteMs, dayMs] = [60_000, 86_400_000] as const
-/** Time between two points, by the number of days: no line has more than 360. */
+/** Interval between points by number of days, so that no series has more than 360 points. */
 export const marketStepsMs = { 2: 10 * minuteMs, 14: 60 * minuteMs, 90: 360 * minuteMs } as const
 export const marketDays = ['2', '14', '90'] as const
-/** Lines that can still be told from one another. */
+/** Maximum number of series that remain distinguishable in a chart. */
 export const marketSitesMax = 6
 const tariffsMax = 200
 
@@ -37,18 +37,18 @@ export async function marketView(
   const found = await Promise.all(
     sites.map(async (site) => ({
       site,
-      points: thinned((await history.read(site, fromMs, now))?.points ?? [], stepMs),
+      points: downsample((await history.read(site, fromMs, now))?.points ?? [], stepMs),
     })),
   )
   return {
     stepSeconds: stepMs / 1_000,
     sites: found,
-    tariffs: await tariffsSaid(log, new Set(sites), { fromMs, stepMs }),
-    own: summedUp(await history.readOwn(fromMs), stepMs),
+    tariffs: await publishedTariffs(log, new Set(sites), { fromMs, stepMs }),
+    own: aggregate(await history.readOwn(fromMs), stepMs),
   }
 }
 
-function thinned(points: readonly HistoryPoint[], stepMs: number): HistoryPoint[] {
+function downsample(points: readonly HistoryPoint[], stepMs: number): HistoryPoint[] {
   return inSteps(points, stepMs).map(([epochMs, within]) => {
     const mean = (value: (point: HistoryPoint) => number): number =>
       Math.round(within.reduce((sum, point) => sum + value(point), 0) / within.length)
@@ -61,8 +61,8 @@ function thinned(points: readonly HistoryPoint[], stepMs: number): HistoryPoint[
   })
 }
 
-/** The most that waited, and all that was decided or ended. */
-function summedUp(points: readonly OwnPoint[], stepMs: number): OwnPoint[] {
+/** Aggregates each step: the maximum of pending tasks, and the sum of the other counts. */
+function aggregate(points: readonly OwnPoint[], stepMs: number): OwnPoint[] {
   return inSteps(points, stepMs).map(([epochMs, within]) => {
     const sum = (count: Exclude<keyof OwnPoint, 'epochMs' | 'tasksWaiting'>): number =>
       within.reduce((all, point) => all + point[count], 0)
@@ -85,8 +85,11 @@ function inSteps<Point extends { readonly epochMs: number }>(
   return [...Map.groupBy(points, ({ epochMs }) => epochMs - (epochMs % stepMs))]
 }
 
-/** One of each site and step: the rows of a price list are said together. */
-async function tariffsSaid(
+/**
+ * Returns at most one tariff per site and step, because the rows of a price list are published
+ * together.
+ */
+async function publishedTariffs(
   { tables, store }: Log,
   sites: ReadonlySet<string>,
   { fromMs, stepMs }: { readonly fromMs: number; readonly stepMs: number },
@@ -105,7 +108,7 @@ async function tariffsSaid(
   return [...found.values()].toSorted((a, b) => a.epochMs - b.epochMs)
 }
 
-/** 0: the entry is pruned. */
+/** Returns 0 if the entry was pruned. */
 async function timeOf(store: Log['store'], index: number): Promise<number> {
   const note = await store.get('ledgerEntries', entryKey(index))
   const parsed = typeof note === 'string' ? parseStatement(note) : undefined

@@ -1,5 +1,5 @@
-// Lists what is open in the ledger and waits for an answer: claims, disputes, proposals and
-// payments. Each has its age, whether it is overdue, and what this site's operator can do.
+// Lists the ledger items that await a response: claims, disputes, proposals and payments. Each has
+// its age, whether it is overdue, and the actions available to this site's operator.
 
 import { trancheIdOf, type SiteName } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
@@ -8,31 +8,31 @@ import type { HoldRecord, Proposal } from '../../../protocol/rules/ledger/tables
 import type { OpenRow } from '../../http/api/ledger.ts'
 import { get, sorted, viewOf } from '../../loop/tables.ts'
 
-/** No time was agreed for answers to proposals. */
+/** Proposals have no agreed response time, so this default applies. */
 const proposalMs = 7 * 86_400_000
 
-interface Seen {
+interface LedgerContext {
   readonly tables: Tables
   readonly own: SiteName
   readonly now: number
 }
 
 export function openRows(tables: Tables, own: SiteName, now: number): OpenRow[] {
-  const seen = { tables, own, now }
+  const context = { tables, own, now }
   const holds = sorted(tables, 'ledgerHolds')
     .map(([, hold]) => hold)
     .filter(({ home, host, endedIndex }) => endedIndex === 0 && (home === own || host === own))
-    .map((hold) => holdRow(seen, hold))
+    .map((hold) => holdRow(context, hold))
   const proposals = sorted(tables, 'ledgerProposals')
     .filter(([, { kind }]) => kind !== 'reconcile')
-    .map(([sid, proposal]) => proposalRow(seen, sid, proposal))
+    .map(([sid, proposal]) => proposalRow(context, sid, proposal))
   return [...holds, ...proposals].toSorted(
     (a, b) => Number(b.pastDue) - Number(a.pastDue) || a.sinceEpochMs - b.sinceEpochMs,
   )
 }
 
-function holdRow(seen: Seen, hold: HoldRecord): OpenRow {
-  const { tables, own, now } = seen
+function holdRow(context: LedgerContext, hold: HoldRecord): OpenRow {
+  const { tables, own, now } = context
   const isHome = hold.home === own
   const accept_s = get(tables, 'ledgerContracts', hold.contract)?.terms.accept_s ?? 0
   const isFinal = hold.claimedFinal === 1
@@ -58,19 +58,21 @@ function holdRow(seen: Seen, hold: HoldRecord): OpenRow {
     ...(dueEpochMs !== undefined && { dueEpochMs }),
     pastDue: dueEpochMs === undefined ? isFollowed === undefined : now >= dueEpochMs,
     detail: ours?.trouble || detailOf(hold),
-    todo: todoFor(seen, hold),
+    todo: todoFor(context, hold),
   }
 }
 
 function detailOf({ state, disputed, claims, claimedFinal }: HoldRecord): string {
   if (disputed !== '') return `disputed: ${disputed}`
-  if (state === 'asked') return 'asked, not answered'
-  if (claims.length === 0) return 'held, nothing claimed'
-  return claimedFinal === 1 ? 'final claim, waits for the home' : 'claimed while it runs'
+  if (state === 'asked') return 'requested, no response yet'
+  if (claims.length === 0) return 'reserved, nothing claimed'
+  return claimedFinal === 1
+    ? "final claim, awaiting the home's response"
+    : 'interim claim for running tasks'
 }
 
-/** Commands without `gridnode ledger`, the likeliest first. */
-function todoFor({ tables, own, now }: Seen, hold: HoldRecord): string[] {
+/** Returns the applicable commands without the `gridnode ledger` prefix, most likely first. */
+function todoFor({ tables, own, now }: LedgerContext, hold: HoldRecord): string[] {
   const id = hold.sid.slice(0, 16)
   const isHome = hold.home === own
   const offers = sorted(tables, 'ledgerProposals').some(
@@ -83,9 +85,9 @@ function todoFor({ tables, own, now }: Seen, hold: HoldRecord): string[] {
   if (isHome && hold.disputed === '') todo.push(`dispute ${id} --contest AMOUNT --reason TEXT`)
   todo.push(`resolve ${id} --offer AMOUNT`)
   const contract = get(tables, 'ledgerContracts', hold.contract)
-  const most = clauseMax(viewOf(tables), hold)
+  const clauseLimit = clauseMax(viewOf(tables), hold)
   const isDue = now >= hold.claimedEpochMs + (contract?.terms.accept_s ?? 0) * 1000
-  if (!isHome && isDue && hold.disputed === '' && most > hold.accepted) {
+  if (!isHome && isDue && hold.disputed === '' && clauseLimit > hold.accepted) {
     todo.unshift(`resolve ${id} --clause`)
   }
   if ((contract?.terms.arbiter ?? '') !== '') todo.push(`resolve ${id} --ruling FILE`)
@@ -93,7 +95,7 @@ function todoFor({ tables, own, now }: Seen, hold: HoldRecord): string[] {
   return todo
 }
 
-function proposalRow({ own, now }: Seen, sid: string, proposal: Proposal): OpenRow {
+function proposalRow({ own, now }: LedgerContext, sid: string, proposal: Proposal): OpenRow {
   const isOurs = proposal.from === own
   const id = sid.slice(0, 16)
   const amount = proposal.kind === 'reconcile' ? '0' : String(proposal.amount)
@@ -112,7 +114,9 @@ function proposalRow({ own, now }: Seen, sid: string, proposal: Proposal): OpenR
     sinceEpochMs: proposal.atEpochMs,
     dueEpochMs,
     pastDue: now >= dueEpochMs,
-    detail: isPayment ? `${proposal.debtor} paid: ${proposal.reference}` : `to end hold ${hold}`,
+    detail: isPayment
+      ? `${proposal.debtor} paid: ${proposal.reference}`
+      : `to resolve hold ${hold}`,
     ...(isPayment && { payment: { debtor: proposal.debtor, reference: proposal.reference } }),
     todo: isOurs ? [] : [isPayment ? `settle --agree ${id}` : `resolve ${hold} --agree`],
   }

@@ -1,4 +1,4 @@
-// Shows price lists to people: this site's own, and those that others have in their offers.
+// Builds the user-facing view of price lists: this site's own, and those in other sites' offers.
 
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
@@ -14,7 +14,7 @@ import {
 import type { PriceRowResponse, PricesResponse } from '../../http/api/prices.ts'
 import { get } from '../../loop/tables.ts'
 
-/** Undefined while no offer of the site is known. */
+/** Returns undefined if no offer from the site is known. */
 export function pricesAnswer(
   tables: Tables,
   own: SiteName,
@@ -23,13 +23,13 @@ export function pricesAnswer(
 ): PricesResponse | undefined {
   const offer = get(tables, 'offers', site)?.offer
   if (!offer) return undefined
-  const { row, factorPermille } = askedOf(offer, own, epochMs)
+  const { row, factorPermille } = currentPrice(offer, own, epochMs)
   const { reasons = [] } = (site === own && get(tables, 'capacity', 'own')) || {}
   return {
     site,
     own: site === own,
     epochMs,
-    ...(offer.prices && zoneAnswer(offer.prices, epochMs)),
+    ...(offer.prices && zoneFields(offer.prices, epochMs)),
     now: {
       row: row.name,
       coreHour: String(row.core_hour),
@@ -37,13 +37,13 @@ export function pricesAnswer(
       factorPermille,
       ...(isByProgram(offer, factorPermille) && { factorByProgram: true }),
     },
-    ...(offer.guests && { guests: guestsAnswer(offer.guests) }),
+    ...(offer.guests && { guests: guestFields(offer.guests) }),
     ...(reasons.length > 0 && { reasons }),
     rows: priceRows(offer),
   }
 }
 
-function zoneAnswer(
+function zoneFields(
   list: PriceList,
   epochMs: number,
 ): Pick<PricesResponse, 'offsetMinutes' | 'timeZone' | 'offsetChanges'> {
@@ -55,7 +55,7 @@ function zoneAnswer(
   }
 }
 
-/** A released site does not say who set its factor, but the load never lowers a price. */
+/** Older sites do not state what set their factor, but the load never lowers a price. */
 function isByProgram(offer: ClusterOffer, factorPermille: number): boolean {
   return (
     factorPermille < 1_000 ||
@@ -63,7 +63,7 @@ function isByProgram(offer: ClusterOffer, factorPermille: number): boolean {
   )
 }
 
-function guestsAnswer({
+function guestFields({
   from_ms,
   until_ms,
   cores,
@@ -75,13 +75,16 @@ function guestsAnswer({
   }
 }
 
-/** What this site would pay there now; of its own offer what others pay. */
+/**
+ * Returns the core-hour price that this site would pay there now. For its own offer, returns what
+ * other sites pay.
+ */
 export function askedCoreHour(offer: ClusterOffer, own: SiteName, epochMs: number): string {
-  const { row, factorPermille } = askedOf(offer, own, epochMs)
+  const { row, factorPermille } = currentPrice(offer, own, epochMs)
   return String(times(row.core_hour, factorPermille))
 }
 
-function askedOf(
+function currentPrice(
   offer: ClusterOffer,
   own: SiteName,
   epochMs: number,
@@ -94,10 +97,10 @@ function times(rate: Microcredits, factorPermille: number): bigint {
 }
 
 export function priceRows(offer: ClusterOffer): PriceRowResponse[] {
-  return pricesOf(offer).rows.map(rowAnswer)
+  return pricesOf(offer).rows.map(rowResponse)
 }
 
-function rowAnswer(row: PriceRow): PriceRowResponse {
+function rowResponse(row: PriceRow): PriceRowResponse {
   const sizes = {
     memoryMibMin: row.memory_mib_min,
     memoryMibMax: row.memory_mib_max,
@@ -105,13 +108,13 @@ function rowAnswer(row: PriceRow): PriceRowResponse {
     coresMax: row.cores_max,
     walltimeSecondsMax: row.walltime_seconds_max,
   }
-  const told = Object.entries(sizes).filter(([, size]) => size !== undefined)
+  const defined = Object.entries(sizes).filter(([, size]) => size !== undefined)
   return {
     name: row.name,
     hours: row.hours ?? [],
     homes: row.homes ?? [],
     ...(row.gpus !== undefined && { gpus: row.gpus === 1 }),
-    ...Object.fromEntries(told),
+    ...Object.fromEntries(defined),
     ...(row.whole_walltime && { wholeWalltime: true }),
     task: String(row.task),
     coreHour: String(row.core_hour),

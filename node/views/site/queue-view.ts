@@ -1,5 +1,5 @@
-// What waits at this site, for its administrator: which job goes next and why, and what a drain
-// would mean now.
+// Views of pending work for the administrator: the placement order of jobs with the reasons, and
+// the effect of draining the site now.
 
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { rangesSize } from '../../../protocol/base/ranges.ts'
@@ -16,7 +16,7 @@ import { jobSummary } from '../jobs/job-view.ts'
 
 const rowsMax = 200
 
-/** Jobs with tasks that no site has yet, the next one first. */
+/** Lists the jobs with unplaced tasks, in placement order. */
 export function queuePage(tables: Tables, self: Pick<Self, 'queues'>, now: number): QueuePage {
   const view = viewOf(tables)
   const turn = { view, self, now }
@@ -52,7 +52,7 @@ function opening(
   return opensEpochMs > now ? { opensEpochMs } : {}
 }
 
-/** Tasks without a place, and the job of them that was handed in first. */
+/** Returns the number of unplaced tasks, and the submission time of the oldest job that has any. */
 export function waitingNow(tables: Tables): {
   readonly tasks: number
   readonly sinceEpochMs: number | undefined

@@ -1,4 +1,4 @@
-// Tells people how other sites have kept their word to this one, as its own ledger shows it.
+// Reports the reliability of other sites, as recorded in the local ledger.
 
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { dealings, noDealings } from '../../../protocol/machine/home/reputation.ts'

@@ -1,4 +1,5 @@
-// Shows the federation and the ledger to people: offers, peers, balances, entries.
+// Builds the user-facing views of the federation and the ledger: offers, peers, balances and
+// entries.
 
 import { toHex } from '../../../protocol/base/crypto.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
@@ -24,11 +25,11 @@ import { askedCoreHour, priceRows } from './prices-view.ts'
 export function offerRow(
   tables: Tables,
   self: Knowing['self'],
-  kept: KeptOffer,
+  stored: KeptOffer,
   now: number,
 ): OfferRow {
   const view = viewOf(tables)
-  const { offer } = kept
+  const { offer } = stored
   const own = offer.site === self.site
   const { reasons = [] } = (own && view.get('capacity', 'own')) || {}
   const attributes: Record<string, string | number> = {}
@@ -74,7 +75,7 @@ export function offerRow(
     scheduler: offer.scheduler,
     attributes,
     sequence: offer.sequence,
-    expiresInSeconds: Math.max(0, Math.floor((kept.expiresEpochMs - now) / 1000)),
+    expiresInSeconds: Math.max(0, Math.floor((stored.expiresEpochMs - now) / 1000)),
     ...(reasons.length > 0 && { reasons }),
   }
 }
@@ -82,15 +83,18 @@ export function offerRow(
 export function evidenceRows(tables: Tables): EvidenceRow[] {
   const view = viewOf(tables)
   return sorted(tables, 'evidence')
-    .map(([, kept]): EvidenceRow => {
-      const { doc: id, accused, epoch, proof: kind, what, from, epochMs, sid } = kept
+    .map(([, stored]): EvidenceRow => {
+      const { doc: id, accused, epoch, proof: kind, what, from, epochMs, sid } = stored
       const frozen = isFrozen(view, accused)
       return { id, accused, epoch, kind, what, from, epochMs, sid, frozen }
     })
     .sort((a, b) => a.epochMs - b.epochMs)
 }
 
-/** @param clockAheadMs of a site from which no offer tells it: too far off, all are out of date */
+/**
+ * @param clockAheadMs fallback for a site without a stored offer; with a large clock offset, all of
+ * its offers are rejected as out of date
+ */
 export function peerRows(
   tables: Tables,
   self: Knowing['self'],
@@ -108,24 +112,24 @@ export function peerRows(
     .filter(([site]) => site !== own)
     .map(([name, member]) => {
       const site = name as SiteName
-      const kept = get(tables, 'offers', site)
+      const stored = get(tables, 'offers', site)
       const problem =
         problemOf('link', get(tables, 'troubles', site)?.detail) ??
-        problemOf('epoch', whyNoWorkWith(view, site)) ??
+        problemOf('epoch', epochBlocker(view, site)) ??
         problemOf('claim', claims.get(site)) ??
         problemOf('clock', clockTrouble(clocks.get(site) ?? -clockAheadMs(site)))
       const acked = get(tables, 'delivery', site)?.acked ?? 0
-      const isThereNow = isThere({ view, self, now }, site)
+      const isReachable = isThere({ view, self, now }, site)
       const departed = view.get('departed', site)?.kind
       const isClosed =
         departed !== undefined ||
-        (!isThereNow && view.get('ledgerCredits', `${own}>${site}`)?.limit === 0n)
+        (!isReachable && view.get('ledgerCredits', `${own}>${site}`)?.limit === 0n)
       return {
         site,
-        state: get(tables, 'links', site) ? 'up' : isThereNow ? 'idle' : 'down',
+        state: get(tables, 'links', site) ? 'up' : isReachable ? 'idle' : 'down',
         addresses: member.addresses,
         admittedBy: get(tables, 'ledgerAdmissions', site)?.sponsor ?? '',
-        ...(kept && { offerAgeSeconds: Math.floor((now - kept.receivedEpochMs) / 1000) }),
+        ...(stored && { offerAgeSeconds: Math.floor((now - stored.receivedEpochMs) / 1000) }),
         creditGiven: String(creditLimit(view, own, site)),
         creditReceived: String(creditLimit(view, site, own)),
         balance: String(balanceOf(view, own, site)),
@@ -155,44 +159,48 @@ function clockTrouble(oursAheadMs: number): string | undefined {
   if (Math.abs(oursAheadMs) <= clockOffMsMax) return undefined
   const seconds = Math.round(Math.abs(oursAheadMs) / 1_000)
   return (
-    `its clock is ${formatDuration(seconds)} ${oursAheadMs > 0 ? 'behind' : 'ahead of'} ` +
-    'the clock of this site: mend the one that is wrong'
+    `its clock is ${formatDuration(seconds)} ${oursAheadMs > 0 ? 'behind' : 'ahead of'} this ` +
+    "site's clock; correct the one that is wrong"
   )
 }
 
 /**
- * Why no work is begun with a site: one of the two ledgers begins anew, and they have not agreed.
+ * Returns why no work is started with a site: one of the two ledgers is starting a new epoch, and
+ * they do not agree yet.
  */
-function whyNoWorkWith(view: View<CoreTables>, site: SiteName): string | undefined {
+function epochBlocker(view: View<CoreTables>, site: SiteName): string | undefined {
   if (view.get('departed', site)) return undefined
   if (isRecovering(view, site)) {
     return (
-      'our ledger has begun a new epoch: nothing is begun with this site until it has given ' +
-      'back what it holds of ours and closed the old one'
+      'the local ledger has started a new epoch; no work is started with this site until it ' +
+      'has returned its copies of our statements and closed the old epoch'
     )
   }
   return awaitsOurClose(view, site)
-    ? 'its ledger begins a new epoch: nothing is begun with it until both ledgers agree'
+    ? 'its ledger is starting a new epoch; no work is started with it until both ledgers agree'
     : undefined
 }
 
-/** Shows the claims that wait for a response. */
+/** The command that lists the claims awaiting a response. */
 export const claimCommand = 'gridnode ledger open'
 
-/** For each site a claim that is not accepted, because its reports do not bear it out. */
+/**
+ * Returns, for each site, a claim that was not accepted because the site's reports do not support
+ * it.
+ */
 function claimTroubles(tables: Tables): Map<SiteName, string> {
   const troubles = new Map<SiteName, string>()
   const view = viewOf(tables)
   for (const [, { host, hold: sid, trouble, state, reported }] of view.entries('homeTranches')) {
     if (trouble === '' || state.kind === 'settled') continue
     const hold = sid === '' ? undefined : view.get('ledgerHolds', sid)
-    // Of tasks that still run more is reported than `reported` has.
-    const words =
+    // While tasks are running, `reported` does not include all reported usage.
+    const message =
       hold?.claimedFinal !== 1
         ? trouble
-        : `it claims ${formatCredits(hold.asks)}, but` +
-          ` has reported work for ${formatCredits(chargeFor(view, hold, reported))}`
-    troubles.set(host, words)
+        : `it claims ${formatCredits(hold.asks)}, but has reported work worth ` +
+          `${formatCredits(chargeFor(view, hold, reported))}`
+    troubles.set(host, message)
   }
   return troubles
 }
@@ -239,7 +247,10 @@ export function entryRow(index: number, note: string): LedgerEntryRow {
   return { index, sid, kind, ...placed, body: unshape(body) as Record<string, unknown> }
 }
 
-/** After `ledger recover`: members that have not yet given back what this ledger lacks. */
+/**
+ * Returns the members that, after `ledger recover`, have not yet returned the statements missing
+ * from this ledger.
+ */
 export function sitesToAsk(tables: Tables, self: SiteName): SiteName[] {
   return sorted(tables, 'members')
     .map(([name]) => name as SiteName)

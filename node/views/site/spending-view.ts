@@ -1,4 +1,4 @@
-// What the jobs of a person hold now, and which were dearest.
+// Computes the credit currently reserved by a user's jobs, and lists the most expensive jobs.
 
 import { draft, type Tables } from '../../../protocol/base/tables.ts'
 import { documentNow } from '../../../protocol/machine/model/current-job.ts'
@@ -10,16 +10,16 @@ import { jobSummary } from '../jobs/job-view.ts'
 import { isOwn } from '../jobs/visibility.ts'
 
 const costliestMax = 5
-const holdsMoney = ({ reserved }: Job): boolean => reserved > 0n
+const hasReservedCredit = ({ reserved }: Job): boolean => reserved > 0n
 
-/** @param key of the person */
+/** @param key the user's key */
 export function heldAndCostliest(
   tables: Tables,
   key: string,
 ): Pick<MoneyResponse, 'held' | 'dearest'> {
   const held = new Map<string, bigint>()
   const view = draft<CoreTables>(tables)
-  for (const { id, reserved } of view.those('jobs', holdsMoney)) {
+  for (const { id, reserved } of view.those('jobs', hasReservedCredit)) {
     if (!isOwn(tables, id, key)) continue
     const project = documentNow(view, id)?.project ?? ''
     held.set(project, (held.get(project) ?? 0n) + reserved)

@@ -1,8 +1,8 @@
-// Sums up what this site and each other one have paid one another in the last 30 days, and since
-// when each is a member. The log has both; an entry is read once, when somebody first asks.
+// Sums the payments between this site and each other site over the last 30 days, and finds when
+// each became a member. Both come from the ledger. Each entry is read once, on first use.
 //
-// Invariants: at most `entriesMax` entries are read back. Memory has a sum for each day and site,
-// and the holds that are paid in parts.
+// Invariants: at most `entriesMax` past entries are read. Memory contains one sum per day and site,
+// and the credit holds that are being paid in parts.
 
 import type { Sid, SiteName } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
@@ -14,16 +14,16 @@ import type { Store } from '../../store/level.ts'
 
 const dayMs = 86_400_000
 const daysShown = 30
-/** Of a hold that is paid in parts the sum before is needed, too. */
+/** A hold that is paid in parts also needs the earlier total, so the scan starts earlier. */
 const daysRead = 2 * daysShown
 const entriesMax = 200_000
 const pageEntries = 256
-/** The first line of the only statement that counts here; others are not parsed. */
+/** First line of the only relevant statement kind. Other entries are not parsed. */
 const acceptStart = 'gridnode/v1/accept\n'
 
 export interface Trade {
   look(nowEpochMs: number): Promise<TradeResponse>
-  /** With all sites since midnight, UTC. */
+  /** Returns the totals with all sites since midnight UTC. */
   today(nowEpochMs: number): Promise<{ readonly earned: bigint; readonly spent: bigint }>
 }
 
@@ -50,7 +50,10 @@ export function openTrade({
     return parsed?.ok ? parsed.value.statement.at : 0
   }
 
-  /** The first entry of about that time: authors' clocks differ a little. */
+  /**
+   * Finds the first entry at about that time. It is approximate because the authors' clocks differ
+   * slightly.
+   */
   const firstSince = async (epochMs: number, low: number, high: number): Promise<number> => {
     let [from, until] = [low, high]
     while (from < until) {
@@ -78,7 +81,7 @@ export function openTrade({
     sums[from === own ? 'spent' : 'earned'] += more
   }
 
-  const readOn = async (now: number): Promise<void> => {
+  const catchUp = async (now: number): Promise<void> => {
     const size = get(tables, 'ledgerHead', 'head')?.frontier.size ?? 0
     const below = Math.max(get(tables, 'pruned', 'own')?.below ?? 0, size - entriesMax)
     next ??= await firstSince(now - daysRead * dayMs, below, size)
@@ -88,32 +91,32 @@ export function openTrade({
       for await (const [, note] of store.range('ledgerEntries', entryKey(next), entryKey(end))) {
         notes.push(note as string)
       }
-      // After a failure the page is read again, and must not count twice.
+      // Apply only a complete page: after a failure it is read again and must not be counted twice.
       notes.forEach(take)
       next = end
     }
   }
 
-  /** The founder came with the first entry, all others by an admission. */
-  const learnSince = async (): Promise<void> => {
-    const wanted = new Map<string, string>()
+  /** The founder joined with the first entry, all other sites by an admission. */
+  const loadJoinTimes = async (): Promise<void> => {
+    const pending = new Map<string, string>()
     for (const [site, { policy }] of sorted(tables, 'ledgerAdmissions')) {
       if (since.has(site)) continue
       if (policy === '') since.set(site, await timeOf(0))
-      else wanted.set(policy, site)
+      else pending.set(policy, site)
     }
-    if (wanted.size === 0) return
+    if (pending.size === 0) return
     for (const [key, { sid }] of sorted(tables, 'ledgerPublics')) {
-      const site = wanted.get(sid)
+      const site = pending.get(sid)
       if (site === undefined) continue
       const index = await store.get('ledgerNumbers', key)
       since.set(site, typeof index === 'number' ? await timeOf(index) : 0)
     }
   }
 
-  const look = async (now: number): Promise<TradeResponse> => {
-    await readOn(now)
-    await learnSince()
+  const summarize = async (now: number): Promise<TradeResponse> => {
+    await catchUp(now)
+    await loadJoinTimes()
     const first = Math.floor(now / dayMs) - daysShown + 1
     const all = new Map<string, Sums>(
       sorted(tables, 'members').flatMap(([site]) =>
@@ -143,7 +146,7 @@ export function openTrade({
   }
 
   const today = async (now: number): ReturnType<Trade['today']> => {
-    await readOn(now)
+    await catchUp(now)
     const sums = [...(days.get(Math.floor(now / dayMs))?.values() ?? [])]
     return {
       earned: sums.reduce((all, { earned }) => all + earned, 0n),
@@ -151,10 +154,13 @@ export function openTrade({
     }
   }
 
-  const inTurn = <T>(work: () => Promise<T>): Promise<T> => {
+  const serialize = <T>(work: () => Promise<T>): Promise<T> => {
     const found = last.then(work)
     last = found.catch(() => undefined)
     return found
   }
-  return { look: (now) => inTurn(() => look(now)), today: (now) => inTurn(() => today(now)) }
+  return {
+    look: (now) => serialize(() => summarize(now)),
+    today: (now) => serialize(() => today(now)),
+  }
 }
