@@ -1,4 +1,5 @@
-// Shows what pays for jobs: how much of an allowance, or of a project's slices, is spent and left.
+// Summarizes the allowance or project slices that pay for a job: the amounts spent, reserved and
+// remaining.
 
 import { monthAfter, monthOf, monthStart } from '../../protocol/base/months.ts'
 import { strandedHolds, withoutResting } from '../../protocol/machine/home/users/allocations.ts'
@@ -11,19 +12,19 @@ import { freeOf } from '../../protocol/rules/ledger/tables.ts'
 import type { JobSummary } from '../http/api/jobs.ts'
 import type { AllowanceRow } from '../http/api/users.ts'
 
-type Books = Parameters<typeof allowanceFor>[0]
+type AccountingContext = Parameters<typeof allowanceFor>[0]
 
 export function allowanceRow(
-  books: Books,
+  context: AccountingContext,
   job: Parameters<typeof allowanceFor>[1],
 ): AllowanceRow | undefined {
-  const found = allowanceFor(books, job)
-  const sliced = slicedProject(books.self.people, job)
-  const { spent, gets: most } = found?.nearlySpent ?? {}
+  const found = allowanceFor(context, job)
+  const sliced = slicedProject(context.self.people, job)
+  const { spent, gets: max } = found?.nearlySpent ?? {}
   const nearly =
-    most === undefined ? {} : { nearlySpent: { spent: String(spent), gets: String(most) } }
+    max === undefined ? {} : { nearlySpent: { spent: String(spent), gets: String(max) } }
   if (sliced !== undefined) {
-    return { ...slicesRow(books, sliced, found?.standing.left), ...nearly }
+    return { ...slicesRow(context, sliced, found?.standing.left), ...nearly }
   }
   if (!found) return undefined
   const {
@@ -34,8 +35,8 @@ export function allowanceRow(
     },
     standing,
   } = found
-  const granted = givenAway(books, found.payer)
-  const next = monthAfter(monthsOfPeriod(period, books.now).at(-1)!)
+  const granted = givenAway(context, found.payer)
+  const next = monthAfter(monthsOfPeriod(period, context.now).at(-1)!)
   return {
     ...(isProject && { project: name }),
     gets: String(gets),
@@ -50,37 +51,40 @@ export function allowanceRow(
   }
 }
 
-/** [ALLOW-7] What pays for an open job, when it is nearly spent. */
+/** [ALLOW-7] Returns the allowance that pays for an open job, if it is nearly exhausted. */
 export function nearlySpentFor(
-  books: Books,
+  context: AccountingContext,
   { id, state }: Pick<Job, 'id' | 'state'>,
 ): Pick<JobSummary, 'allowance'> {
-  const document = state.kind === 'ended' ? undefined : documentNow(books.view, id)
-  const allowance = document && allowanceRow(books, document)
+  const document = state.kind === 'ended' ? undefined : documentNow(context.view, id)
+  const allowance = document && allowanceRow(context, document)
   return allowance?.nearlySpent ? { allowance } : {}
 }
 
-/** The same in a list. What pays for several jobs is added up once. */
-export function withNearlySpent(books: Books, jobs: readonly JobSummary[]): readonly JobSummary[] {
-  if (!books.self.people) return jobs
-  const told = new Map<string, Pick<JobSummary, 'allowance'>>()
+/** Applies `nearlySpentFor` to a list, computing each payer's totals only once. */
+export function withNearlySpent(
+  context: AccountingContext,
+  jobs: readonly JobSummary[],
+): readonly JobSummary[] {
+  if (!context.self.people) return jobs
+  const byPayer = new Map<string, Pick<JobSummary, 'allowance'>>()
   return jobs.map((summary) => {
-    const job = books.view.get('jobs', summary.job)
-    const document = job && documentNow(books.view, job.id)
+    const job = context.view.get('jobs', summary.job)
+    const document = job && documentNow(context.view, job.id)
     if (!document || job.state.kind === 'ended') return summary
     const payer = JSON.stringify([document.user, document.project, document.allocation])
-    const known = told.get(payer) ?? nearlySpentFor(books, job)
-    told.set(payer, known)
+    const known = byPayer.get(payer) ?? nearlySpentFor(context, job)
+    byPayer.set(payer, known)
     return { ...summary, ...known }
   })
 }
 
 /**
- * [SLICE-4] This month's figures of a project that another site pays. Slices end at other times
- * than months, so `spent` comes from the sums that `gridnode report` shows.
+ * [SLICE-4] Returns this month's totals for a project funded by another site. Slices do not end on
+ * month boundaries, so `spent` comes from the sums that `gridnode report` shows.
  */
 function slicesRow(
-  { self, view, now }: Books,
+  { self, view, now }: AccountingContext,
   project: string,
   leftOfUser: bigint | undefined,
 ): AllowanceRow {

@@ -1,5 +1,4 @@
-// Of what a person wants to be told for all jobs, and at which address. A job that says something
-// else has its way.
+// Stores a user's default notification events and address. A job's own settings override them.
 
 import { refuse, type Outcome } from '../../protocol/base/outcome.ts'
 import {
@@ -10,7 +9,10 @@ import {
 import { mailRuleText, recipientsOf } from '../config/mail-recipients.ts'
 import { choicesOf, choose } from './preferences.ts'
 
-/** Among a person's choices: the kinds with commas between them, a blank, the address. */
+/**
+ * Name of the user preference. Its value is the comma-separated event kinds, a space, and the
+ * address.
+ */
 const name = 'notices'
 
 export function usualNotices(directory: string, user: string): NoticeConstraints {
@@ -19,7 +21,11 @@ export function usualNotices(directory: string, user: string): NoticeConstraints
   return { ...(notify.length > 0 && { notify }), ...(mailAddresses.test(to) && { notify_to: to }) }
 }
 
-/** @param domains to which the site sends mail */
+/**
+ * Stores the user's defaults.
+ *
+ * @param domains the domains to which the site sends mail
+ */
 export function constraintNotices(
   directory: string,
   user: string,

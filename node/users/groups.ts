@@ -1,5 +1,5 @@
-// Looks up the groups of logins, for the membership of projects. Results are cached for ten
-// minutes; when a lookup fails, the last result applies.
+// Looks up the groups of a login, to determine project membership. Results are cached for ten
+// minutes. If a lookup fails, the previous result is used.
 
 import { run } from '../scheduler/processes/exec.ts'
 import { clock } from '../system/clock.ts'
@@ -9,9 +9,9 @@ const loginsMax = 10_000
 const timeoutMs = 10_000
 
 export interface Groups {
-  /** Undefined if no lookup of this login has succeeded. */
+  /** Returns undefined if no lookup of this login has succeeded. */
   of(login: string): Promise<readonly string[] | undefined>
-  /** The next request for each login looks it up again. */
+  /** Invalidates the cache, so that the next request for each login looks it up again. */
   expire(): void
 }
 
@@ -21,9 +21,9 @@ export function openGroups(): Groups {
     async of(login) {
       const last = cache.get(login)
       if (last && clock.now() < last.untilMs) return last.groups
-      // Directory services allow blanks in group names, so -z separates them by zero bytes.
+      // Directory services allow spaces in group names, so -z separates them with NUL bytes.
       const found = await run(['id', '-Gnz', '--', login], { timeoutMs }).catch(() => undefined)
-      // The exit code is not 0 when one group has no name, although the output is complete.
+      // The exit code is non-zero if any group has no name, although the output is complete.
       const groups = found?.stdout.split('\0').filter((name) => name !== '') ?? []
       if (groups.length === 0) return last?.groups
       if (cache.size >= loginsMax) cache.clear()

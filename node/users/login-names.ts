@@ -1,5 +1,5 @@
-// Checks that a login may use a user name [NAME-2]. A login with a domain gets its short name
-// unless that could be another user's; its long name is the alternative.
+// Checks that a login may use a user name [NAME-2]. A login with a domain gets its short name,
+// unless that could belong to another user; it can then use its long name.
 
 import type { Tables } from '../../protocol/base/tables.ts'
 import { domainLogin } from '../../protocol/rules/jobs/users/login-name.ts'
@@ -7,19 +7,17 @@ import type { User } from '../../protocol/rules/jobs/users/user-note.ts'
 import { viewOf } from '../loop/tables.ts'
 import { accountNamed, type Login } from './login-proof.ts'
 
-/** Undefined if the login may use the name that `person` claims. */
+/** Returns why the login may not use the claimed user name, or undefined if it may. */
 export async function whyNotNamed(
   tables: Tables,
   { user: login, account }: Login,
   { user, key }: User,
 ): Promise<string | undefined> {
   if (user === login) return undefined
-  const bind = `ask the administrator for gridnode people bind ${user} ${key}`
+  const bind = `ask the administrator to run gridnode users bind ${user} ${key}`
   const names = domainLogin(login)
   if (!names || (user !== names.short && user !== names.long)) {
-    return (
-      `you say that you are ${user}, and this account is ${login}: unset GRIDNODE_USER, or ` + bind
-    )
+    return `the user name is ${user}, but this account is ${login}; unset GRIDNODE_USER, or ` + bind
   }
   const fix = user === names.short ? `set GRIDNODE_USER=${names.long}` : bind
   if (((await accountNamed(user)) ?? account) !== account) {
@@ -31,7 +29,7 @@ export async function whyNotNamed(
     : `names without a domain are for logins of ${domain} at this site; ${fix}`
 }
 
-/** The first domain whose login proved a short name. Two domains may both have an `ada`. */
+/** Returns the first domain whose login proved a short name. Two domains may both have an `ada`. */
 function shortNamesDomain(tables: Tables): string | undefined {
   for (const [, { login, user, state }] of viewOf(tables).entries('keys')) {
     const names = login === undefined || state === 'forgotten' ? undefined : domainLogin(login)

@@ -1,8 +1,9 @@
-// Proves whose a user key is by the login of this machine [NAME-2]: the user writes a file, and the
-// system says whose the file is. On systems with network accounts this needs no password and no
-// key of ours.
+// Proves the ownership of a user key by a local login [NAME-2]: the user writes a file, and the
+// operating system reports its owner. With network accounts this requires neither a password nor an
+// additional key.
 //
-// Invariant: a file counts only if nobody but its owner could have written what it says.
+// Invariant: a file is accepted only if no account other than its owner could have written its
+// content.
 
 import {
   closeSync,
@@ -31,30 +32,30 @@ export interface Login {
   readonly text: string
 }
 
-/** Reads the file at `path` and deletes it. */
+/** Reads and deletes the proof file at `path`, and returns its owner and content. */
 export async function loginBehind(path: string): Promise<Outcome<Login, string>> {
   const read = readProof(path)
   try {
     rmSync(path, { force: true })
   } catch {
-    // A folder proves nothing, and stays its owner's.
+    // A directory is not a valid proof, and is left for its owner to remove.
   }
   if (!read.ok) return read
   const { account, text } = read.value
   const passwd = await run(['getent', 'passwd', String(account)], { timeoutMs })
   const user = passwd.stdout.split(':')[0] ?? ''
-  // 65534 stands for owners that the system does not show.
+  // The system reports uid 65534 for owners that it cannot map.
   if (passwd.code !== 0 || user === '' || account === 65_534) {
     return refuse(
-      `the file belongs to account ${account}, which has no name here: this disk hides ` +
-        'owners. Use an SSH key (gridnode account claim @SITE --ssh FILE), or ask the ' +
-        'administrator for gridnode people bind',
+      `the file is owned by uid ${account}, which has no name here, so this file system hides ` +
+        'file owners; use an SSH key (gridnode account claim @SITE --ssh FILE), or ask the ' +
+        'administrator to run gridnode users bind',
     )
   }
   return ok({ user, account, text })
 }
 
-/** The uid of a login; undefined if there is none. */
+/** Returns the uid of a login, or undefined if it does not exist. */
 export async function accountNamed(login: string): Promise<number | undefined> {
   const passwd = await run(['getent', 'passwd', '--', login], { timeoutMs })
   const uid = passwd.stdout.split(':')[2]
@@ -62,10 +63,10 @@ export async function accountNamed(login: string): Promise<number | undefined> {
 }
 
 /**
- * Removes all entries of `directory` except pending proofs. It never descends into a directory,
- * whose owner could redirect the removal by a link.
+ * Removes all entries of `directory` except pending proofs. It never descends into a subdirectory,
+ * whose owner could redirect the removal with a symbolic link.
  *
- * @returns the names of some entries that remain
+ * @returns the names of up to ten entries that could not be removed
  */
 export function removeStrayFiles(
   directory: string,
@@ -91,29 +92,31 @@ export function removeStrayFiles(
 function readProof(path: string): Outcome<{ account: number; text: string }, string> {
   let file: number
   try {
-    // A link is not followed, and a pipe is not waited for.
+    // Do not follow a symbolic link, and do not block on a pipe.
     file = openSync(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK)
   } catch (error) {
     const isLink = codeOf(error) === 'ELOOP'
-    return refuse(isLink ? `${path}: expected a plain file, got a link` : messageOf(error))
+    return refuse(
+      isLink ? `${path}: expected a regular file, got a symbolic link` : messageOf(error),
+    )
   }
   try {
     const found = fstatSync(file)
     const { nlink, uid, mode, size } = found
-    // Whoever else may write to it could have linked or moved it here.
-    const wrong = !found.isFile()
-      ? 'something else'
+    // Another user with write access could have linked or moved the file here.
+    const problem = !found.isFile()
+      ? 'another file type'
       : nlink > 1
-        ? 'one with another name beside this'
+        ? 'a file with several hard links'
         : (mode & 0o022) !== 0
           ? `mode ${(mode & 0o777).toString(8)}`
           : size > bytesMax
             ? `${size} bytes`
             : undefined
-    if (wrong !== undefined) {
+    if (problem !== undefined) {
       return refuse(
-        `${path}: expected a plain file of at most ${bytesMax} bytes that only its ` +
-          `owner can write to, got ${wrong}`,
+        `${path}: expected a regular file of at most ${bytesMax} bytes that only its owner can ` +
+          `write to, got ${problem}`,
       )
     }
     const bytes = Buffer.alloc(bytesMax)

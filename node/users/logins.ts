@@ -1,8 +1,8 @@
-// Logs browsers in: a link that works once lets a browser's own key speak for a person, and from
-// then on that key opens short sessions [NAME-6].
+// Browser login: a single-use link registers the browser's own key for a user, and that key then
+// opens short-lived sessions [NAME-6].
 //
-// Invariants: a code is known here by its hash alone, and is good once, for minutes. A session ends
-// with the key that opened it. Nothing here grows without bound.
+// Invariants: only the hash of a login code is stored, and a code is valid once, for a few minutes.
+// A session ends when the key that opened it does. All state is bounded.
 
 import { fromHex, sha256Hex, toHex, verify } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
@@ -32,9 +32,9 @@ const resumeMs = 24 * 60 * minuteMs
 const resumablePath = /^\/v1\/jobs\/\w+\/results\/(file\?|all$)/
 const ticketsMax = 1_000
 const clockMsMax = 5 * minuteMs
-/** Of one browser, in ten minutes. */
+/** Maximum number of signatures per browser in ten minutes. */
 const signaturesMax = 200
-/** Over http another server may have the same address tomorrow. */
+/** Login lifetime over http, where another server may later have the same address. */
 const httpMs = 12 * 60 * minuteMs
 const adminMs = 12 * 60 * minuteMs
 const adminIdleMs = 60 * minuteMs
@@ -49,18 +49,21 @@ export interface LoginParts extends Pick<ConsoleConfig, 'url' | 'staySeconds' | 
 }
 
 export interface Logins extends Pick<ConsoleConfig, 'others'> {
-  /** Takes the signed note of a user who wants to let a browser in. */
+  /** Registers a login code from a note signed by the user. */
   begin(note: string, isAdmin: boolean): Reply<LoginResponse>
-  /** A browser shows the code of its link, or a key that is known. */
-  open(asked: Omit<Session, 'site'> & { readonly signature: string }): Reply<SessionResponse>
+  /** Opens a session for a browser that presents a login code or a registered key. */
+  open(request: Omit<Session, 'site'> & { readonly signature: string }): Reply<SessionResponse>
   /**
-   * Who has that session now. `idleSeconds`: how long ago a person last did something in the page,
-   * which asks for news by itself; a request that does not say it is no use.
+   * Returns the session's viewer. `idleSeconds` is the time since the user last interacted with the
+   * page. The page polls by itself, so a request without it does not count as activity.
    */
   viewerOf(session: string, idleSeconds?: number): Viewer | undefined
-  /** An address for one download, good once. */
+  /** Issues a single-use ticket for one download. */
   ticket(path: string, viewer: Viewer): Reply<TicketResponse>
-  /** `isResumed`: continues a download of results that this ticket began within a day. */
+  /**
+   * Redeems a ticket. `isResumed` continues a results download that this ticket started within the
+   * last day.
+   */
   useTicket(
     ticket: string,
     isResumed?: boolean,
@@ -72,7 +75,7 @@ interface Code {
   readonly isAdmin: boolean
   readonly auditSeconds: number | undefined
   readonly untilEpochMs: number
-  /** Which browser has used it, and when. */
+  /** When and by which browser the code was used. */
   used?: string
 }
 
@@ -86,10 +89,10 @@ export function openLogins({
   others,
   clock = systemClock,
 }: LoginParts): Logins {
-  const isSafe = url.startsWith('https:')
+  const isHttps = url.startsWith('https:')
   const codes = new Map<string, Code>()
   const sessions = new Map<string, { readonly key: string; readonly untilEpochMs: number }>()
-  const begun = new Map<string, { path: string; viewer: Viewer; untilEpochMs: number }>()
+  const resumable = new Map<string, { path: string; viewer: Viewer; untilEpochMs: number }>()
   const tickets = new Map<
     string,
     {
@@ -98,7 +101,10 @@ export function openLogins({
       readonly untilEpochMs: number
     }
   >()
-  /** By a browser's key: the times in its signatures of late, and when a person last used it. */
+  /**
+   * By browser key: the timestamps of its recent signatures, and the time of the last user
+   * activity.
+   */
   const seen = new Map<
     string,
     {
@@ -111,8 +117,8 @@ export function openLogins({
 
   const viewerWith = (key: string): Viewer | undefined => {
     const known = get(loop.tables, 'keys', key)
-    const isGood = known?.state === 'good' && (known.untilEpochMs ?? 0) > clock.now()
-    return isGood
+    const isValid = known?.state === 'good' && (known.untilEpochMs ?? 0) > clock.now()
+    return isValid
       ? {
           user: known.user,
           key,
@@ -124,27 +130,30 @@ export function openLogins({
       : undefined
   }
 
-  /** Uses the code up, and has the key known as the person's. */
-  const letIn = async ({
+  /** Consumes the code and registers the key for the user. */
+  const redeemCode = async ({
     code,
     key,
     about,
   }: Pick<Session, 'code' | 'key' | 'about'>): Promise<Outcome<void, ApiRefusal>> => {
     const found = codes.get(sha256Hex(Buffer.from(code)))
     if (!found || found.untilEpochMs < clock.now()) {
-      return refused('no_login', 'this link is too old, or of another site: it works for 5 minutes')
+      return refused(
+        'no_login',
+        'this link has expired or belongs to another site; links are valid for 5 minutes',
+      )
     }
     if (found.used !== undefined) {
       return refused(
         'no_login',
-        `this link was used ${found.used}. If that was not you: ` +
-          "gridnode account shows the browser's key, and gridnode account keys remove ends it",
+        `this link was already used ${found.used}. If that was not you, find the browser's key ` +
+          'with gridnode account and revoke it with gridnode account keys remove',
       )
     }
     found.used = `at ${new Date(clock.now()).toISOString().slice(11, 19)} UTC by ${about}`
-    const longestMs = found.isAdmin ? adminMs : isSafe ? Infinity : httpMs
-    const stay = Math.min((found.auditSeconds ?? staySeconds) * 1_000, longestMs)
-    const answer = await watchers.ask((request) =>
+    const longestMs = found.isAdmin ? adminMs : isHttps ? Infinity : httpMs
+    const lifetimeMs = Math.min((found.auditSeconds ?? staySeconds) * 1_000, longestMs)
+    const response = await watchers.ask((request) =>
       loop.push({
         kind: 'keyProven',
         request,
@@ -153,44 +162,45 @@ export function openLogins({
           user: found.user,
           how: 'browser',
           account: -1,
-          untilEpochMs: clock.now() + stay,
-          about: found.auditSeconds === undefined ? about : `of an auditor, ${about}`,
+          untilEpochMs: clock.now() + lifetimeMs,
+          about: found.auditSeconds === undefined ? about : `auditor, ${about}`,
           ...(found.isAdmin && { admin: 1 as const }),
           ...(found.auditSeconds !== undefined && { auditor: 1 as const }),
         },
       }),
     )
-    if (answer.kind === 'done') return ok(undefined)
-    // The same link may be opened in another browser, or with another key.
-    if (answer.kind === 'refused') delete found.used
-    return refusalOf(answer)
+    if (response.kind === 'done') return ok(undefined)
+    // The link remains valid for another browser or another key.
+    if (response.kind === 'refused') delete found.used
+    return refusalOf(response)
   }
 
   return {
     others,
     async begin(note, isAdmin) {
       const read = readLogin(note)
-      if (!read.ok) return refused('malformed', `the login: ${read.refusal}`)
+      if (!read.ok) return refused('malformed', `invalid login: ${read.refusal}`)
       const { user, key, code, admin, at, audit_s } = read.value
       const now = clock.now()
       if (read.value.site !== site || Math.abs(now - at) > clockMsMax) {
-        return refused('malformed', 'the login is for another site, or older than 5 minutes')
+        return refused('malformed', 'the login is for another site or is older than 5 minutes')
       }
       if ((admin === 1 || audit_s !== undefined) && !isAdmin) {
         return refused(
           'not_admin',
-          'only who may open admin.sock sees the pages of the site, and ' + 'lets auditors in',
+          'access to admin.sock is required to log in as an administrator or to invite an auditor',
         )
       }
       const unproven = people.whyUnproven(key, user)
       if (unproven && !isAdmin) return unproven
-      // Whoever may open this socket is the administrator, and says so of his own key.
+      // A caller on the admin socket is the administrator, who may bind a key without proof.
       const bound = unproven ? await people.bind(user, key) : ok(undefined)
       if (!bound.ok) return bound
-      dropOld(codes, now)
-      if (codes.size >= codesMax) return refused('busy', 'too many links at once; try again')
+      evictExpired(codes, now)
+      if (codes.size >= codesMax)
+        return refused('busy', 'too many pending login links; try again later')
       const auditSeconds =
-        audit_s === undefined ? undefined : Math.min(audit_s, isSafe ? audit_s : httpMs / 1_000)
+        audit_s === undefined ? undefined : Math.min(audit_s, isHttps ? audit_s : httpMs / 1_000)
       codes.set(code, {
         user,
         isAdmin: admin === 1 && audit_s === undefined,
@@ -207,33 +217,34 @@ export function openLogins({
       return ok({ site, url, ...(auditSeconds !== undefined && { auditSeconds }) })
     },
 
-    async open({ signature, ...asked }) {
-      const { key, at, code } = asked
+    async open({ signature, ...request }) {
+      const { key, at, code } = request
       const now = clock.now()
-      const text = Buffer.from(sessionText({ site, ...asked }))
+      const text = Buffer.from(sessionText({ site, ...request }))
       const [publicKey, signed] = [fromHex(key), fromHex(signature)]
       if (!publicKey || !signed || !verify(publicKey, text, signed)) {
-        return refused('bad_signature', "the browser's signature does not fit to its key")
+        return refused('bad_signature', "the browser's signature does not match its key")
       }
       const last = seen.get(key)
       const signedBefore = (last?.signed ?? []).filter((one) => now - one < 2 * clockMsMax)
       if (Math.abs(now - at) > clockMsMax || signedBefore.includes(at)) {
-        return refused('no_login', "the browser's signature is too old, or was used before")
+        return refused('no_login', "the browser's signature has expired or was already used")
       }
-      if (signedBefore.length >= signaturesMax) return refused('busy', 'too many; wait a minute')
+      if (signedBefore.length >= signaturesMax)
+        return refused('busy', 'too many session requests; wait a minute')
       if (code !== '') {
-        const let_ = await letIn(asked)
-        if (!let_.ok) return let_
+        const redeemed = await redeemCode(request)
+        if (!redeemed.ok) return redeemed
       }
       const viewer = viewerWith(key)
       if (!viewer) return refused('no_login', 'This browser is no longer logged in.')
       if (code === '' && isIdle(viewer)) {
-        return refused('no_login', 'an administrator is logged out after an hour without use')
+        return refused('no_login', 'the administrator session ended after an hour of inactivity')
       }
       for (const one of seen.keys()) if (!viewerWith(one)) seen.delete(one)
       const usedEpochMs = code === '' && last ? last.usedEpochMs : now
       seen.set(key, { signed: [...signedBefore, at], usedEpochMs })
-      dropOld(sessions, now)
+      evictExpired(sessions, now)
       if (sessions.size >= sessionsMax) return refused('busy', 'too many sessions; try again')
       const session = toHex(entropy.randomBytes(32))
       sessions.set(session, { key, untilEpochMs: now + sessionMs })
@@ -256,7 +267,7 @@ export function openLogins({
 
     async ticket(path, viewer) {
       const now = clock.now()
-      dropOld(tickets, now)
+      evictExpired(tickets, now)
       if (tickets.size >= ticketsMax) return refused('busy', 'too many downloads; try again')
       const ticket = toHex(entropy.randomBytes(16))
       tickets.set(ticket, { path, viewer, untilEpochMs: now + ticketMs })
@@ -265,18 +276,18 @@ export function openLogins({
 
     useTicket(ticket, isResumed = false) {
       const now = clock.now()
-      const found = (isResumed ? begun : tickets).get(ticket)
+      const found = (isResumed ? resumable : tickets).get(ticket)
       tickets.delete(ticket)
       if (!found || found.untilEpochMs < now || !viewerWith(found.viewer.key)) return undefined
       if (!isResumed && resumablePath.test(found.path)) {
-        if (begun.size >= ticketsMax) begun.delete(begun.keys().next().value!)
-        begun.set(ticket, { ...found, untilEpochMs: now + resumeMs })
+        if (resumable.size >= ticketsMax) resumable.delete(resumable.keys().next().value!)
+        resumable.set(ticket, { ...found, untilEpochMs: now + resumeMs })
       }
       return found
     },
   }
 }
 
-function dropOld(kept: Map<string, { readonly untilEpochMs: number }>, now: number): void {
-  for (const [name, { untilEpochMs }] of kept) if (untilEpochMs < now) kept.delete(name)
+function evictExpired(entries: Map<string, { readonly untilEpochMs: number }>, now: number): void {
+  for (const [name, { untilEpochMs }] of entries) if (untilEpochMs < now) entries.delete(name)
 }

@@ -10,7 +10,7 @@ import type { Users } from './users.ts'
 const intervalMs = 60_000
 
 export interface UsersUpkeep {
-  /** Starts a round now, such as after a reload. */
+  /** Starts a round immediately, for example after a reload. */
   look(): void
   stop(): void
 }
@@ -33,24 +33,24 @@ export function openUsersUpkeep({
     if (jobs.length > 0) logger.info('jobs were held because their owners left a project', { jobs })
     const left = people.removeStrayFiles()
     if (left.length > 0 && left.join() !== reported) {
-      logger.warn('people/ has directories that are not empty; remove them as root', { left })
+      logger.warn('people/ contains non-empty directories; remove them as root', { left })
     }
     reported = left.join()
     await collectErasedFiles(directory, chunks)
   }
-  const look = (): void => {
+  const run = (): void => {
     timer.stop()
     if (isStopped) return
     void round()
-      .catch((error: unknown) => logger.warn('cannot recheck the users', { error }))
+      .catch((error: unknown) => logger.warn('user maintenance failed', { error }))
       .finally(() => {
         timer.stop()
-        if (!isStopped) timer = clock.after(intervalMs, look)
+        if (!isStopped) timer = clock.after(intervalMs, run)
       })
   }
-  let timer = clock.after(0, look)
+  let timer = clock.after(0, run)
   return {
-    look,
+    look: run,
     stop() {
       isStopped = true
       timer.stop()

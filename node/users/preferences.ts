@@ -1,5 +1,5 @@
-// How people want the web console to look: small texts by name. They lie at the site, because a
-// browser forgets what it keeps when the console comes to it by another port.
+// Stores each user's console preferences as short named strings. They are kept at the site, because
+// browser storage is lost when the console is reached through a different port.
 
 import { mkdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -7,14 +7,17 @@ import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
 import { choicesDirectory } from '../site/backup.ts'
 import { replaceFile } from '../system/files.ts'
 
-const choicesMax = 32
+const preferencesMax = 32
 
 export type Choices = Readonly<Record<string, string>>
 
 const pathOf = (directory: string, user: string): string =>
   join(directory, choicesDirectory, `${user}.json`)
 
-/** Of a user's name, which is a plain word. A file that cannot be read keeps nobody out. */
+/**
+ * Returns a user's preferences. User names are safe as file names. An unreadable file is treated as
+ * empty, so that it cannot block a login.
+ */
 export function choicesOf(directory: string, user: string): Choices {
   try {
     return JSON.parse(readFileSync(pathOf(directory, user), 'utf8')) as Choices
@@ -23,7 +26,7 @@ export function choicesOf(directory: string, user: string): Choices {
   }
 }
 
-/** An empty value takes the choice back. */
+/** Sets a preference. An empty value deletes it. */
 export function choose(
   directory: string,
   user: string,
@@ -32,7 +35,8 @@ export function choose(
   const before = choicesOf(directory, user)
   if (value === (before[name] ?? '')) return ok(undefined)
   const left = Object.entries({ ...before, [name]: value }).filter(([, one]) => one !== '')
-  if (left.length > choicesMax) return refuse(`there is room for ${choicesMax} choices`)
+  if (left.length > preferencesMax)
+    return refuse(`at most ${preferencesMax} preferences can be stored`)
   mkdirSync(join(directory, choicesDirectory), { recursive: true, mode: 0o700 })
   replaceFile(pathOf(directory, user), JSON.stringify(Object.fromEntries(left)), 0o600)
   return ok(undefined)

@@ -1,4 +1,4 @@
-// Shows the administrator what projects have, and who has spent it.
+// Reports project allowances and spending by user to the administrator.
 
 import { monthOf } from '../../protocol/base/months.ts'
 import { slicesOf } from '../../protocol/machine/home/users/allocations.ts'
@@ -9,32 +9,38 @@ import type { ProjectHomeRow, ProjectHomesResponse } from '../http/api/relations
 import type { ProjectRow } from '../http/api/users.ts'
 import { allowanceRow } from './allowance-row.ts'
 
-type Books = Parameters<typeof allowanceFor>[0]
+type AccountingContext = Parameters<typeof allowanceFor>[0]
 
-/** Those of the config; `only`: the one of this name. */
-export function projectRows(books: Books, only: string | undefined): readonly ProjectRow[] {
-  const names = [...(books.self.people?.projects.keys() ?? [])].toSorted()
-  const wanted = configuredName(books.self.people, only)
+/** Returns the configured projects, or just the one named `only`. */
+export function projectRows(
+  context: AccountingContext,
+  only: string | undefined,
+): readonly ProjectRow[] {
+  const names = [...(context.self.people?.projects.keys() ?? [])].toSorted()
+  const selected = configuredName(context.self.people, only)
   return names
-    .filter((name) => only === undefined || name === wanted)
+    .filter((name) => only === undefined || name === selected)
     .map((project) => {
-      const allowance = allowanceRow(books, { user: '', project })
-      const months = periodOf(books, allowance)
-      return { project, ...(allowance && { allowance }), people: spentBy(books, project, months) }
+      const allowance = allowanceRow(context, { user: '', project })
+      const months = periodOf(context, allowance)
+      return { project, ...(allowance && { allowance }), people: spentBy(context, project, months) }
     })
 }
 
-/** [SLICE-5] What each home was granted and has spent: in `month`, or in the present period. */
+/**
+ * [SLICE-5] Returns what each home was granted and has spent, in `month` or else in the current
+ * period.
+ */
 export function projectHomes(
-  books: Books,
+  context: AccountingContext,
   name: string,
   month: string | undefined,
 ): ProjectHomesResponse | undefined {
-  const { view, self } = books
+  const { view, self } = context
   const project = configuredName(self.people, name)
   if (project === undefined) return undefined
   const months =
-    month === undefined ? periodOf(books, allowanceRow(books, { user: '', project })) : [month]
+    month === undefined ? periodOf(context, allowanceRow(context, { user: '', project })) : [month]
   const slices = slicesOf(view, { authority: self.site, project }).filter(
     ({ grantee }) => grantee !== self.site,
   )
@@ -51,12 +57,15 @@ export function projectHomes(
     const hasReported = given.some(({ sid }) => view.get('allocationUsage', sid))
     return { home, granted: String(granted), ...(hasReported && { spent: sumOf(users) }), users }
   })
-  const users = spentBy(books, project, months)
+  const users = spentBy(context, project, months)
   const homes: ProjectHomeRow[] = [{ home: self.site, spent: sumOf(users), users }, ...others]
   return { months, homes, spent: sumOf(homes) }
 }
 
-function periodOf({ now }: Books, allowance: ProjectRow['allowance']): readonly string[] {
+function periodOf(
+  { now }: AccountingContext,
+  allowance: ProjectRow['allowance'],
+): readonly string[] {
   return allowance?.of !== undefined || !allowance
     ? [monthOf(now)]
     : monthsOfPeriod(allowance.period, now)
@@ -66,9 +75,9 @@ function sumOf(rows: readonly { readonly spent?: string }[]): string {
   return String(rows.reduce((sum, { spent = '0' }) => sum + BigInt(spent), 0n))
 }
 
-/** Who has spent most comes first. */
+/** Returns the spending by user, highest first. */
 function spentBy(
-  { view, self }: Books,
+  { view, self }: AccountingContext,
   project: string,
   months: readonly string[],
 ): ProjectRow['people'] {

@@ -1,5 +1,5 @@
-// Removes a user from the site: revokes the keys, and lists or cancels the open jobs. Also holds
-// the jobs of users who have left their project [NAME-8].
+// Removes a user from the site: revokes the keys, and lists or cancels the open jobs. Also puts a
+// hold on the jobs of users who have left their project [NAME-8].
 
 import { rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -34,7 +34,10 @@ interface Parts {
 }
 
 const listedMax = 100
-/** Exists while files of an erased user may remain in the spool, also across a restart. */
+/**
+ * Marker file that exists, also across a restart, while files of an erased user may remain in the
+ * spool.
+ */
 const erasureMark = 'erasure-pending'
 
 export async function forgetUser(
@@ -46,14 +49,14 @@ export async function forgetUser(
   const openJobs = (): Job[] =>
     [...jobsNewestFirst(tables)].filter((job) => job.user === user && job.state.kind === 'open')
   const hasKeys = keysOf(viewOf(tables), user).some(([, { state }]) => state !== 'forgotten')
-  let detail = `no key of ${user} is known here`
+  let detail = `${user} has no registered keys at this site`
   // The command may be repeated with --cancel after the keys are revoked.
   if (hasKeys || openJobs().length === 0) {
-    const answer = await watchers.ask((request) =>
+    const response = await watchers.ask((request) =>
       loop.push({ kind: 'personForgotten', request, user }),
     )
-    if (answer.kind !== 'done') return refusalOf(answer)
-    detail = answer.detail
+    if (response.kind !== 'done') return refusalOf(response)
+    detail = response.detail
   }
   const jobs = openJobs()
   const openJobsListed = jobs.slice(0, listedMax).map((job) => jobSummary(tables, job))
@@ -63,24 +66,30 @@ export async function forgetUser(
   return ok({ detail, openJobs: openJobsListed, openJobsTotal: jobs.length, cancelled: cancels })
 }
 
-/** [NAME-9] Also deletes the user's console settings and templates. */
+/**
+ * [NAME-9] Replaces the user's name with a pseudonym, and deletes the user's console preferences
+ * and templates.
+ */
 export async function eraseUser(
   { loop, watchers, directory }: Omit<Parts, 'self'> & { readonly directory: string },
   user: string,
 ): Reply<{ readonly detail: string }> {
   const pseudonym = `erased-${toHex(entropy.randomBytes(4))}`
-  const answer = await watchers.ask((request) =>
+  const response = await watchers.ask((request) =>
     loop.push({ kind: 'userErased', request, user, pseudonym }),
   )
-  if (answer.kind !== 'done') return refusalOf(answer)
-  for (const folder of [choicesDirectory, ownTemplatesDirectory]) {
-    rmSync(join(directory, folder, `${user}.json`), { force: true })
+  if (response.kind !== 'done') return refusalOf(response)
+  for (const subdirectory of [choicesDirectory, ownTemplatesDirectory]) {
+    rmSync(join(directory, subdirectory, `${user}.json`), { force: true })
   }
   writeFileSync(join(directory, erasureMark), '')
-  return ok({ detail: answer.detail })
+  return ok({ detail: response.detail })
 }
 
-/** The spool normally keeps unused files until it needs the space, and spares recent ones. */
+/**
+ * Deletes the files of erased users. The spool would otherwise keep unused files until it needs the
+ * space. The deletion is delayed because garbage collection skips recent files.
+ */
 export async function collectErasedFiles(
   directory: string,
   chunks: Pick<ChunkStore, 'gc'>,
@@ -94,10 +103,10 @@ export async function collectErasedFiles(
 }
 
 /**
- * Holds each job that has unplaced tasks and whose owner may no longer charge its project.
+ * Puts a hold on each job that has unplaced tasks and whose owner may no longer charge its project.
  *
  * @param projectLeft returns that project, or undefined
- * @returns the ids of the jobs that it held
+ * @returns the ids of the jobs that were held
  */
 export async function holdJobsOfFormerMembers(
   { self, loop, watchers }: Parts,
@@ -124,7 +133,7 @@ export async function holdJobsOfFormerMembers(
     const project = document && (await projectLeft(document))
     if (!document || project === undefined) continue
     const { user, key } = document
-    const answer = await watchers.ask((request) =>
+    const response = await watchers.ask((request) =>
       loop.push({
         kind: 'verbRequested',
         request,
@@ -142,7 +151,7 @@ export async function holdJobsOfFormerMembers(
         },
       }),
     )
-    if (answer.kind === 'done') held.push(id)
+    if (response.kind === 'done') held.push(id)
   }
   return held
 }

@@ -1,5 +1,5 @@
-// Proves whose a user key is by an SSH key that the site knows [NAME-3]. OpenSSH's own program
-// checks the signature, so that keys on hardware and keys of all kinds work.
+// Proves the ownership of a user key by an SSH key registered at the site [NAME-3]. ssh-keygen
+// verifies the signature, so all key types work, including hardware keys.
 
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -11,15 +11,15 @@ import { messageOf } from '../system/failure.ts'
 export const sshNamespace = 'gridnode'
 const timeoutMs = 10_000
 
-/** Whether one of `keys` has signed `text`. */
+/** Verifies that one of `keys` signed `text`. */
 export async function isSshSigned(
   text: string,
   signature: string,
   keys: readonly string[],
 ): Promise<Outcome<true, string>> {
-  const folder = mkdtempSync(join(tmpdir(), 'gridnode-ssh-'))
+  const directory = mkdtempSync(join(tmpdir(), 'gridnode-ssh-'))
   try {
-    const [allowed, signed] = [join(folder, 'allowed'), join(folder, 'signature')]
+    const [allowed, signed] = [join(directory, 'allowed'), join(directory, 'signature')]
     writeFileSync(allowed, keys.map((key) => `user ${key}\n`).join(''))
     writeFileSync(signed, signature)
     const checked = await run(
@@ -29,13 +29,13 @@ export async function isSshSigned(
     if (checked.code === 0) return ok(true)
     return refuse(
       /(unknown|illegal|invalid) option -- '?Y/.test(checked.stderr)
-        ? 'ssh-keygen at the site is too old: it needs OpenSSH 8.1. Ask the administrator for ' +
-            'gridnode people bind'
-        : 'no SSH key that is known here has signed it',
+        ? 'ssh-keygen at the site is too old (OpenSSH 8.1 is required); ask the administrator ' +
+            'to run gridnode users bind'
+        : 'the signature matches no registered SSH key',
     )
   } catch (error) {
-    return refuse(`ssh-keygen cannot be run by the node: ${messageOf(error)}`)
+    return refuse(`the daemon cannot run ssh-keygen: ${messageOf(error)}`)
   } finally {
-    rmSync(folder, { recursive: true, force: true })
+    rmSync(directory, { recursive: true, force: true })
   }
 }

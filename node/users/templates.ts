@@ -1,6 +1,6 @@
-// Templates of jobs for the web console: those that the site offers, and those that a person has
-// saved. They lie at the site, because a browser forgets what it keeps when the console comes to it
-// by another port.
+// Job templates for the web console: those that the site provides, and those that a user has saved.
+// They are kept at the site, because browser storage is lost when the console is reached through a
+// different port.
 
 import { existsSync, mkdirSync, readFileSync } from 'node:fs'
 import { readdir, readFile, stat } from 'node:fs/promises'
@@ -23,9 +23,9 @@ export interface NamedTemplate extends Template {
   readonly name: string
 }
 
-/** What a person wants of the own templates. */
+/** A change to a user's own templates. */
 export interface TemplateChange {
-  /** The name that it has; it goes with the rest when there is no new one. */
+  /** The current name. Without a new `name`, the template is deleted. */
   readonly was?: string | undefined
   readonly name?: string | undefined
   readonly template?: Template | undefined
@@ -46,7 +46,7 @@ export async function siteTemplate(directory: string, name: string): Promise<Tem
   return { script: await readFile(path, 'utf8'), fileName, args: '', options: [] }
 }
 
-/** Of a user's name, which is a plain word. */
+/** User names are safe as file names. */
 const ownPath = (directory: string, user: string): string =>
   join(directory, ownTemplatesDirectory, `${user}.json`)
 
@@ -57,7 +57,7 @@ export function ownTemplates(directory: string, user: string): readonly NamedTem
     : []
 }
 
-/** Saves, renames or removes one. What has the new name goes. */
+/** Saves, renames or deletes a template. An existing template with the new name is replaced. */
 export function changeTemplates(
   directory: string,
   user: string,
@@ -66,7 +66,7 @@ export function changeTemplates(
   const left = changed(ownTemplates(directory, user), change)
   const text = JSON.stringify(left)
   if (left.length > ownMax || Buffer.byteLength(text) > ownBytesMax) {
-    return refuse('there is no room for more templates; remove some')
+    return refuse('the storage limit for templates is reached; delete some first')
   }
   mkdirSync(join(directory, ownTemplatesDirectory), { recursive: true, mode: 0o700 })
   replaceFile(ownPath(directory, user), text, 0o600)
@@ -80,7 +80,7 @@ export function changed(
   const content = template ?? all.find((one) => one.name === was)
   const others = all.filter((one) => one.name !== was && one.name !== name)
   if (name === undefined) return others
-  // Another page may have removed it since; what has the new name stays then.
+  // Another page may have deleted the template. One that has the new name is then kept.
   return !content
     ? all
     : [...others, { ...content, name }].toSorted((a, b) => (a.name < b.name ? -1 : 1))

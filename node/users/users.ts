@@ -1,5 +1,5 @@
-// The people of this site at the local API: how a key is proven to be theirs, and what they see and
-// change of their own keys.
+// Manages this site's users for the local API: proof of key ownership, key management, project
+// membership and allowances.
 
 import { chmodSync, chownSync, mkdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
@@ -47,10 +47,10 @@ const noncesMax = 1_000
 const sshChecksPerMinute = 10
 const noteAgeMsMax = 10 * 60_000
 
-type Asked<Kind extends Event['kind']> = Omit<EventOf<Kind>, 'at' | 'request'>
+type EventFields<Kind extends Event['kind']> = Omit<EventOf<Kind>, 'at' | 'request'>
 
 export interface UsersParts {
-  /** As the config is now. */
+  /** Reflects the current config. */
   self(): Pick<Self, 'site' | 'people'>
   readonly directory: string
   readonly loop: Loop
@@ -58,38 +58,46 @@ export interface UsersParts {
 }
 
 export interface Users {
-  /** Undefined when the key may speak for that name [NAME-1]. */
+  /** Returns undefined if the key may act under that name [NAME-1]. */
   whyUnproven(key: string, user: string): ApiRefused | undefined
-  /** Undefined when the key was not taken back. Nobody can use one that was. */
+  /** Returns undefined unless the key was revoked. A revoked key cannot be used by any caller. */
   whyTakenBack(key: string): ApiRefused | undefined
-  /** Undefined when the job names no project, a mere label, or one that its owner belongs to. */
+  /**
+   * Returns undefined if the job has no project, only a label, or a project to which its owner
+   * belongs.
+   */
   whyNotInProject(
     job: Pick<JobDocument, 'user' | 'project' | 'allocation'>,
   ): Promise<ApiRefused | undefined>
-  /** The allowance that pays for a job; undefined: there is none. */
+  /** Returns the allowance that pays for a job, or undefined if there is none. */
   pays(job: Parameters<typeof allowanceFor>[1]): AllowanceRow | undefined
-  /** [ALLOW-7] The same for an open job, when it is nearly spent. */
+  /** [ALLOW-7] Returns the allowance of an open job if it is nearly exhausted. */
   nearlySpentFor(job: Job): Pick<JobSummary, 'allowance'>
-  /** The same in a list. What pays for several jobs is added up once. */
+  /** Applies `nearlySpentFor` to a list, computing each payer's totals only once. */
   withNearlySpent(jobs: readonly JobSummary[]): readonly JobSummary[]
   nonce(): Reply<NonceResponse>
-  /** The user has written the note into the file that is named by the nonce. */
+  /** Completes a proof after the user has written the note to the file named after the nonce. */
   proveByLogin(nonce: string): Reply<{ readonly detail: string }>
-  /** The administrator says whose a key is; an SSH key as the line of its file. */
+  /**
+   * Binds a key to a user on the administrator's authority. An SSH key is given as its public key
+   * line.
+   */
   bind(user: string, key: string): Reply<{ readonly detail: string }>
   forget(user: string, options: { readonly cancels: boolean }): Reply<ForgetResponse>
-  /** [NAME-8] Holds the jobs of users who have left their project, and returns their ids. */
+  /**
+   * [NAME-8] Puts a hold on the jobs of users who have left their project, and returns their ids.
+   */
   recheckMembers(): Promise<readonly string[]>
-  /** Empties `people/` except for pending proofs. Returns names that it cannot remove. */
+  /** Empties `people/` except for pending proofs. Returns the names that it cannot remove. */
   removeStrayFiles(): readonly string[]
   list(user: string | undefined): readonly UserRow[]
   projects(name: string | undefined): readonly ProjectRow[]
   account(user: string): Promise<AccountResponse>
-  /** A signed request of the verbs `account` and `claim`. */
+  /** Handles a signed request with the verb `account` or `claim`. */
   answer(request: JobRequest, isAdmin: boolean): Reply<AccountResponse>
 }
 
-/** Where users write their proofs: each may make files there, and see none of the others'. */
+/** Creates the directory for login proofs. Users can create files in it but cannot list it. */
 export function makeUsersDirectory(directory: string, socketPath: string): void {
   const path = join(directory, 'people')
   mkdirSync(path, { recursive: true })
@@ -105,22 +113,24 @@ export function openUsers(parts: UsersParts): Users {
   const nonces = new Map<string, number>()
   const rate = openRate(sshChecksPerMinute, 1_000)
   const view = () => viewOf(loop.tables)
-  const books = () => ({ self: self(), view: view(), now: clock.now() })
+  const accounting = () => ({ self: self(), view: view(), now: clock.now() })
 
-  const ask = async (
-    event: Asked<'keyProven'> | Asked<'keyRemoved'>,
+  const send = async (
+    event: EventFields<'keyProven'> | EventFields<'keyRemoved'>,
   ): Reply<{ readonly detail: string }> => {
-    const answer = await watchers.ask((request) => loop.push({ ...event, request }))
-    return answer.kind === 'done' ? ok({ detail: answer.detail }) : refusalOf(answer)
+    const response = await watchers.ask((request) => loop.push({ ...event, request }))
+    return response.kind === 'done' ? ok({ detail: response.detail }) : refusalOf(response)
   }
-  const prove = (person: User, proof: Pick<KnownKey, 'how' | 'account' | 'login'>) =>
-    ask({
+  const prove = (identity: User, proof: Pick<KnownKey, 'how' | 'account' | 'login'>) =>
+    send({
       kind: 'keyProven',
-      key: person.key,
-      proven: { user: person.user, about: person.about, ...proof },
+      key: identity.key,
+      proven: { user: identity.user, about: identity.about, ...proof },
     })
 
-  /** Undefined if the directory service or the project's authority has not responded yet. */
+  /**
+   * Returns undefined if the directory service or the project's authority has not responded yet.
+   */
   const isMember = async (user: string, project: string): Promise<boolean | undefined> => {
     // Each reload creates a new object.
     if (configured !== self()) groups.expire()
@@ -128,15 +138,15 @@ export function openUsers(parts: UsersParts): Users {
     const rules = configured.people?.projects.get(project)
     const remote = rules?.of === undefined ? [] : view().get('projects', project)?.people
     if (!rules || remote?.includes(user) || rules.people.includes(user)) return true
-    const wanted = rules.people.filter((name) => name.startsWith('%'))
-    if (wanted.length === 0) return remote && false
+    const groupRules = rules.people.filter((name) => name.startsWith('%'))
+    if (groupRules.length === 0) return remote && false
     const login = keysOf(view(), user).find(
       ([, key]) => key.state !== 'forgotten' && key.login !== undefined,
     )?.[1].login
     const own = await groups.of(login ?? user)
-    return own?.some((name) => wanted.includes(`%${name}`)) || (own && remote && false)
+    return own?.some((name) => groupRules.includes(`%${name}`)) || (own && remote && false)
   }
-  /** [SLICE-4] The slices of a project are allocations of its name. */
+  /** [SLICE-4] A project's slices are allocations with the project's name. */
   const projectsOf = (job: Pick<JobDocument, 'project' | 'allocation'>): string[] =>
     [job.project, job.allocation].flatMap((name) => configuredName(self().people, name) ?? [])
 
@@ -150,11 +160,11 @@ export function openUsers(parts: UsersParts): Users {
 
   const bind = async (user: string, text: string): Reply<{ readonly detail: string }> => {
     const proven = { user, how: 'bound' as const, account: -1, about: '' }
-    if (/^[0-9a-f]{64}$/.test(text)) return ask({ kind: 'keyProven', key: text, proven })
+    if (/^[0-9a-f]{64}$/.test(text)) return send({ kind: 'keyProven', key: text, proven })
     const ssh = parseSshKey(text)
     if (!ssh.ok) return refused('malformed', ssh.refusal)
     const { key, comment } = ssh.value
-    return ask({
+    return send({
       kind: 'keyProven',
       key: sha256Hex(`${user} ${key}`),
       proven: { ...proven, about: comment.slice(0, 100), ssh: key },
@@ -163,12 +173,15 @@ export function openUsers(parts: UsersParts): Users {
 
   const claim = async (request: JobRequest): Reply<{ readonly detail: string }> => {
     const { person: note, signature } = request.claim ?? { person: '', signature: '' }
-    const person = readUser(note)
-    if (!person.ok) return refused('malformed', `the claim: ${person.refusal}`)
-    const { user, key, at } = person.value
-    const isFor = person.value.site === site && key === request.key && user === request.user
+    const identity = readUser(note)
+    if (!identity.ok) return refused('malformed', `invalid claim: ${identity.refusal}`)
+    const { user, key, at } = identity.value
+    const isFor = identity.value.site === site && key === request.key && user === request.user
     if (!isFor || Math.abs(clock.now() - at) > noteAgeMsMax) {
-      return refused('no_proof', 'the claim is for another site or key, or older than 10 minutes')
+      return refused(
+        'no_proof',
+        'the claim is for another site or key, or is older than 10 minutes',
+      )
     }
     if (!rate.allow(user)) return refused('busy', 'too many claims; try again in a minute')
     const known = keysOf(view(), user).flatMap(([, one]) =>
@@ -176,22 +189,21 @@ export function openUsers(parts: UsersParts): Users {
     )
     const signed =
       known.length === 0
-        ? { ok: false as const, refusal: `${user} has none here` }
+        ? { ok: false as const, refusal: `${user} has no SSH key registered at this site` }
         : await isSshSigned(note, signature, known)
-    if (!signed.ok) return refused('no_proof', `by SSH key: ${signed.refusal}`)
-    return prove(person.value, { how: 'ssh', account: -1 })
+    if (!signed.ok) return refused('no_proof', `proof by SSH key failed: ${signed.refusal}`)
+    return prove(identity.value, { how: 'ssh', account: -1 })
   }
 
   const change = async (request: JobRequest): Reply<{ readonly detail: string }> => {
     const { user, keys = {} } = request
-    if (keys.remove !== undefined) return ask({ kind: 'keyRemoved', user, key: keys.remove })
+    if (keys.remove !== undefined) return send({ kind: 'keyRemoved', user, key: keys.remove })
     if (keys.add === undefined) return ok({ detail: '' })
-    // A user key has to prove itself: anybody may know its public half.
+    // A user key must be proven, because its public half is not secret.
     if (/^[0-9a-f]{64}$/.test(keys.add)) {
       return refused(
         'malformed',
-        'expected the line of an SSH key (a .pub file); a user key ' +
-          'proves itself by gridnode account',
+        'expected an SSH public key line (a .pub file); to prove a user key, run gridnode account',
       )
     }
     return bind(user, keys.add)
@@ -202,8 +214,8 @@ export function openUsers(parts: UsersParts): Users {
       if (isKeyOf(view(), key, user)) return undefined
       return refused(
         'unproven',
-        `the key ${key.slice(0, 8)} is not known as ${user}'s; ` +
-          'gridnode account proves it by your login',
+        `key ${key.slice(0, 8)} is not registered for ${user}; run gridnode account to prove ` +
+          'it with your login',
       )
     },
     whyTakenBack(key) {
@@ -212,8 +224,7 @@ export function openUsers(parts: UsersParts): Users {
         ? undefined
         : refused(
             'not_yours',
-            `the key ${key.slice(0, 8)} was ` +
-              'taken back; remove its file, and a new key is made',
+            `key ${key.slice(0, 8)} was revoked; delete its file to generate a new key`,
           )
     },
     async whyNotInProject(job) {
@@ -221,7 +232,7 @@ export function openUsers(parts: UsersParts): Users {
         if (await isMember(job.user, project)) continue
         return refused(
           'not_in_project',
-          `${job.user} does not belong to ${project}; ask its ` + 'administrator',
+          `${job.user} is not a member of project ${project}; contact its administrator`,
         )
       }
       return undefined
@@ -229,13 +240,14 @@ export function openUsers(parts: UsersParts): Users {
     recheckMembers: () => holdJobsOfFormerMembers(parts, projectLeft),
     removeStrayFiles: () =>
       removeStrayFiles(join(directory, 'people'), (name) => (nonces.get(name) ?? 0) >= clock.now()),
-    pays: (job) => allowanceRow(books(), job),
-    nearlySpentFor: (job) => nearlySpentFor(books(), job),
-    withNearlySpent: (jobs) => withNearlySpent(books(), jobs),
+    pays: (job) => allowanceRow(accounting(), job),
+    nearlySpentFor: (job) => nearlySpentFor(accounting(), job),
+    withNearlySpent: (jobs) => withNearlySpent(accounting(), jobs),
     async nonce() {
       const now = clock.now()
       for (const [one, until] of nonces) if (until < now) nonces.delete(one)
-      if (nonces.size >= noncesMax) return refused('busy', 'too many at once; try again')
+      if (nonces.size >= noncesMax)
+        return refused('busy', 'too many pending proofs; try again later')
       const nonce = toHex(entropy.randomBytes(16))
       nonces.set(nonce, now + nonceMs)
       return ok({ site, nonce, directory: join(directory, 'people') })
@@ -244,22 +256,22 @@ export function openUsers(parts: UsersParts): Users {
       const until = nonces.get(nonce)
       nonces.delete(nonce)
       if (until === undefined || until < clock.now()) {
-        return refused('no_proof', 'expected a nonce of this minute; ask for another')
+        return refused('no_proof', 'the nonce is unknown or has expired; request a new one')
       }
       const login = await loginBehind(join(directory, 'people', nonce))
       if (!login.ok) return refused('no_proof', login.refusal)
       const { user, account, text } = login.value
-      const person = readUser(text)
-      if (!person.ok) return refused('no_proof', `the file: ${person.refusal}`)
-      if (person.value.nonce !== nonce || person.value.site !== site) {
-        return refused('no_proof', 'the file was written for another question')
+      const identity = readUser(text)
+      if (!identity.ok) return refused('no_proof', `invalid proof file: ${identity.refusal}`)
+      if (identity.value.nonce !== nonce || identity.value.site !== site) {
+        return refused('no_proof', 'the proof file was written for another request')
       }
-      const wrongName = await whyNotNamed(loop.tables, login.value, person.value)
-      if (wrongName !== undefined) return refused('not_yours', wrongName)
-      return prove(person.value, {
+      const nameError = await whyNotNamed(loop.tables, login.value, identity.value)
+      if (nameError !== undefined) return refused('not_yours', nameError)
+      return prove(identity.value, {
         how: 'login',
         account,
-        ...(user !== person.value.user && { login: user }),
+        ...(user !== identity.value.user && { login: user }),
       })
     },
     bind,
@@ -283,7 +295,7 @@ export function openUsers(parts: UsersParts): Users {
     },
     async answer(request, isAdmin) {
       const { user, key } = request
-      // [NAME-1] Who may open the administrator's socket is believed.
+      // [NAME-1] A caller on the admin socket is trusted.
       const bound = isAdmin && !isKeyOf(view(), key, user) ? await this.bind(user, key) : undefined
       if (bound && !bound.ok) return bound
       const done =
