@@ -1,11 +1,11 @@
-// Shortens texts of others, such as a scheduler's messages, so that they fit into a document.
+// Truncates external text, such as scheduler messages, so that it fits in a document.
 
-/** A value as a message quotes it: what is long is cut, with a mark. */
+/** Abbreviates a long value with an ellipsis, for quoting in a message. */
 export function briefly(text: string): string {
   return text.length <= 100 ? text : `${clip(text, 80)}…`
 }
 
-/** At most `bytesMax` UTF-8 bytes of `text`, whole characters only, well-formed. */
+/** Truncates `text` to at most `bytesMax` bytes of well-formed UTF-8, at a character boundary. */
 export function clip(text: string, bytesMax: number): string {
   const wellFormed = text.slice(0, bytesMax + 1).toWellFormed()
   if (Buffer.byteLength(wellFormed) <= bytesMax) return wellFormed

@@ -1,15 +1,15 @@
-// Cosignatures (C2SP tlog-cosignature, Ed25519): a witness saw the head of a log at a time, and all
-// that it had seen of that log before was the beginning of it.
+// Creates and verifies cosignatures (C2SP tlog-cosignature, Ed25519). A witness attests that it saw
+// a log head at a given time, and that the head extends all earlier heads it saw. It signs:
 //
 //     cosignature/v1
 //     time <seconds since 1970>
 //     <the text of the checkpoint>
 //
-// is what it signs. Its signature line has key type 0x04, and the time (eight bytes, big-endian)
-// before the 64 bytes of the signature.
+// The signature line has key type 0x04, and the time (eight bytes, big-endian) precedes the 64-byte
+// signature.
 //
-// Invariants: only the text of a checkpoint is cosigned or counted; one key counts once, whatever
-// its names, because what is signed does not hold the name.
+// Invariants: only checkpoints are cosigned or counted. A key counts once even if it has several
+// names, because the signed message does not include the name.
 
 import { assert } from './assert.ts'
 import { parseCheckpoint } from './checkpoint.ts'
@@ -28,7 +28,7 @@ import {
 import { ok, type Outcome } from './outcome.ts'
 
 export interface Cosignature {
-  /** The witness key's name. */
+  /** Name of the witness key. */
   readonly name: string
   readonly publicKey: Uint8Array
   /** Seconds since 1970 by the witness's clock, at least 1. */
@@ -36,21 +36,21 @@ export interface Cosignature {
 }
 
 export interface QuorumRule {
-  /** All witnesses of the policy, n of them. */
+  /** All n witnesses of the policy. */
   readonly witnesses: readonly Verifier[]
-  /** How many of them must have cosigned. */
+  /** Number of cosignatures required. */
   readonly quorum: number
 }
 
 export interface QuorumTime {
-  /** Whether as many witnesses as the rule asks for have cosigned. */
+  /** Whether the quorum is met. */
   readonly met: boolean
-  /** Witnesses of the rule that have cosigned, each counted once. */
+  /** Number of distinct witnesses of the rule that have cosigned. */
   readonly cosigned: number
   /**
-   * Seconds: with at most f = ⌊(n − 1) ∕ 3⌋ liars the head was there by then (the (f + 1)-th
-   * smallest time), and was looked at no earlier than this (the (f + 1)-th largest). Undefined
-   * when f or fewer have cosigned.
+   * Time bounds in seconds, given at most f = ⌊(n − 1) ∕ 3⌋ dishonest witnesses. The head existed
+   * by the (f + 1)-th smallest time, and was checked no earlier than the (f + 1)-th largest.
+   * Undefined if f or fewer witnesses have cosigned.
    */
   readonly existedBySeconds: number | undefined
   readonly notBeforeSeconds: number | undefined
@@ -58,14 +58,14 @@ export interface QuorumTime {
 
 const timeBytes = 8
 const signatureBytes = 64
-/** The largest time in milliseconds that a date can have, in seconds. */
+/** The latest time that a `Date` can represent, in seconds. */
 export const cosignatureSecondsMax = 8_640_000_000_000
 const checkpointBytesMax = 16 * 1024
 
-/** The signature line, with its newline, that `signer` adds to a note with this text. */
+/** Returns the cosignature line, including its newline, to append to a note with this text. */
 export function cosign(checkpointText: string, signer: Signer, seconds: number): string {
-  assert(parseCheckpoint(checkpointText).ok, 'only a checkpoint is cosigned')
-  assert(isTime(seconds), 'a cosignature has a time in whole seconds')
+  assert(parseCheckpoint(checkpointText).ok, 'only a checkpoint can be cosigned')
+  assert(isTime(seconds), 'a cosignature time must be in whole seconds')
   const bytes = new Uint8Array(timeBytes + signatureBytes)
   new DataView(bytes.buffer).setBigUint64(0, BigInt(seconds))
   bytes.set(sign(signer.key, signedMessage(checkpointText, seconds)), timeBytes)
@@ -74,9 +74,9 @@ export function cosign(checkpointText: string, signer: Signer, seconds: number):
 }
 
 /**
- * The cosignatures of the given witnesses that hold, in the order of the note; the first line under
- * a name and key id decides. A line that does not hold counts for nothing. (C2SP signed-note would
- * drop the whole note for it; here nobody may spoil a head by adding a line to it.)
+ * Returns the valid cosignatures of the given witnesses, in note order. Only the first line for a
+ * name and key id is considered. Invalid lines are ignored. C2SP signed-note would reject the
+ * entire note, but that would let anyone invalidate a head by appending a line.
  */
 export function openCosignatures(note: OpenNote, witnesses: readonly Verifier[]): Cosignature[] {
   if (!parseCheckpoint(note.text).ok) return []
@@ -101,40 +101,40 @@ export function openCosignatures(note: OpenNote, witnesses: readonly Verifier[])
   return found
 }
 
-/** Names of the given witnesses whose line under the note holds for nothing: it was damaged. */
+/** Returns the names of the given witnesses whose signature line is present but invalid. */
 export function damagedCosignatures(note: OpenNote, witnesses: readonly Verifier[]): string[] {
   return witnesses
     .filter((witness) => {
       const id = keyId(witness.name, witness.publicKey, noteAlgorithm.cosignature)
-      const isThere = note.signatures.some((one) => one.name === witness.name && one.keyId === id)
-      return isThere && openCosignatures(note, [witness]).length === 0
+      const isPresent = note.signatures.some((one) => one.name === witness.name && one.keyId === id)
+      return isPresent && openCosignatures(note, [witness]).length === 0
     })
     .map(({ name }) => name)
 }
 
-/** What cosignatures that were opened prove under a policy of n witnesses, f of which may lie. */
+/** Evaluates verified cosignatures against a policy of n witnesses, f of which may be dishonest. */
 export function quorumTime(cosignatures: readonly Cosignature[], rule: QuorumRule): QuorumTime {
   const { quorum } = rule
   const keys = new Set(rule.witnesses.map(({ publicKey }) => toHex(publicKey)))
   const n = keys.size
-  assert(Number.isSafeInteger(quorum) && quorum >= 1, 'a quorum is at least one')
+  assert(Number.isSafeInteger(quorum) && quorum >= 1, 'a quorum must be at least one')
   const times: number[] = []
   for (const { publicKey, seconds } of cosignatures) {
     if (keys.delete(toHex(publicKey))) times.push(seconds)
   }
   times.sort((left, right) => left - right)
-  const liars = Math.max(0, Math.floor((n - 1) / 3))
+  const dishonestMax = Math.max(0, Math.floor((n - 1) / 3))
   return {
     met: times.length >= quorum,
     cosigned: times.length,
-    existedBySeconds: times[liars],
-    notBeforeSeconds: times[times.length - 1 - liars],
+    existedBySeconds: times[dishonestMax],
+    notBeforeSeconds: times[times.length - 1 - dishonestMax],
   }
 }
 
 /**
- * A checkpoint's note with further signature lines: those whose name and key id it has already are
- * left out, and so is what goes beyond the sixteen lines that a note may have.
+ * Appends signature lines to a signed checkpoint. Skips lines whose name and key id are already
+ * present, and lines beyond the limit of 16 per note.
  */
 export function withSignatureLines(
   note: string,
@@ -159,7 +159,7 @@ export function withSignatureLines(
   return ok(formatNote({ text, signatures }))
 }
 
-/** What every reader of a note has to take (C2SP signed-note). */
+/** Number of signatures that every verifier must accept (C2SP signed-note). */
 const signaturesMax = 16
 
 function timeOf(text: string, signature: Uint8Array, witness: Verifier): number | undefined {
@@ -168,12 +168,12 @@ function timeOf(text: string, signature: Uint8Array, witness: Verifier): number 
   const time = view.getBigUint64(0)
   if (time > BigInt(cosignatureSecondsMax) || time < 1n) return undefined
   const seconds = Number(time)
-  const holds = verify(
+  const isValid = verify(
     witness.publicKey,
     signedMessage(text, seconds),
     signature.subarray(timeBytes),
   )
-  return holds ? seconds : undefined
+  return isValid ? seconds : undefined
 }
 
 function signedMessage(checkpointText: string, seconds: number): Uint8Array {
@@ -184,7 +184,7 @@ function isTime(seconds: number): boolean {
   return Number.isSafeInteger(seconds) && seconds >= 1 && seconds <= cosignatureSecondsMax
 }
 
-/** A key name has no spaces. */
+/** Builds a map key. It is unambiguous because key names contain no spaces. */
 function lineKey(name: string, id: number): string {
   return `${id} ${name}`
 }

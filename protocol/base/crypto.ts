@@ -1,15 +1,15 @@
-// Hashes and Ed25519 signatures (node:crypto and @noble/ed25519). All code that signs or verifies
-// uses this file, so two nodes cannot disagree about a signature.
+// Hashes and Ed25519 signatures (node:crypto and @noble/ed25519). All signing and verification goes
+// through this file, so that two sites cannot disagree about a signature.
 //
 // The rules for Ed25519 (RFC 8032, pure), on which OpenSSL, Go and this file agree:
 //   1. The key A is 32 bytes, canonical (y < p, no sign bit where x = 0), not the identity and of
 //      prime order (no torsion part). Checked once for each key, by `checkPublicKey`.
 //   2. The signature is 64 bytes R ‖ S, with S < L as a little-endian integer.
 //   3. Cofactorless: the encoding of [S]B − [k]A is R byte for byte, k = SHA-512(R ‖ A ‖ M) mod L.
-//      R is therefore canonical, and by rule 1 free of torsion.
+//      R is therefore canonical, and by rule 1 torsion-free.
 //   4. R is not the identity (nor, by rule 3, any other point of small order).
-// Rules 1 and 4 are stricter than OpenSSL and Go. @noble alone multiplies by the cofactor and takes
-// signatures whose R has a torsion part; it agrees with rule 3 once R is checked to be free of it.
+// Rules 1 and 4 are stricter than OpenSSL and Go. @noble multiplies by the cofactor and accepts an
+// R with a torsion part; it agrees with rule 3 only after R is checked to be torsion-free.
 
 import {
   createHash,
@@ -38,13 +38,13 @@ export interface KeyPair {
   readonly secretKey: Uint8Array
 }
 
-/** A public key that may not sign anything here. */
+/** Refusal of an invalid public key. */
 export interface BadKey {
   readonly reason: 'bad_key'
   readonly detail: string
 }
 
-/** SHA-256 of the parts one after another; strings count as UTF-8. */
+/** Returns the SHA-256 of the concatenated parts; strings are encoded as UTF-8. */
 export function sha256(...parts: readonly Part[]): Uint8Array {
   if (parts.length === 1) return plain(hashOnce('sha256', parts[0] as Part, 'buffer'))
   const hash = createHash('sha256')
@@ -59,49 +59,49 @@ export function sha256Hex(...parts: readonly Part[]): Hash {
   return hash.digest('hex') as Hash
 }
 
-/** What stands before the seed in PKCS #8 (RFC 8410). */
-const privateKeyHead = Buffer.from('302e020100300506032b657004220420', 'hex')
+/** The PKCS #8 prefix of an Ed25519 seed (RFC 8410). */
+const privateKeyPrefix = Buffer.from('302e020100300506032b657004220420', 'hex')
 
 /**
- * The key is read from its seed alone. The preview of a statement signs with a dummy seed under the
- * site's public key, and Node refuses such a pair as a JWK.
+ * Imports a private key from its seed alone. A statement preview signs with a dummy seed under the
+ * site's public key, and Node.js rejects such a pair in JWK form.
  */
 function importSeed(seed: Uint8Array): KeyObject {
-  const key = Buffer.concat([privateKeyHead, seed])
+  const key = Buffer.concat([privateKeyPrefix, seed])
   return createPrivateKey({ key, format: 'der', type: 'pkcs8' })
 }
 
 export function keyPairFromSeed(seed: Uint8Array): KeyPair {
-  assert(seed.length === 32, 'an Ed25519 seed has 32 bytes')
+  assert(seed.length === 32, 'an Ed25519 seed must be 32 bytes')
   const secretKey = Uint8Array.from(seed)
-  // OpenSSL derives the public key in 0.1 ms; @noble needs 50 ms before its first one.
+  // OpenSSL derives the public key in 0.1 ms; @noble needs 50 ms to initialize.
   const imported = importSeed(secretKey)
   const { x = '' } = createPublicKey(imported).export({ format: 'jwk' })
   const pair = { publicKey: new Uint8Array(Buffer.from(x, 'base64url')), secretKey }
   privateKeys.set(pair, imported)
-  // A multiple of the base point: rule 1 holds.
-  keepSound(toHex(pair.publicKey))
+  // The key is a multiple of the base point, so it satisfies rule 1.
+  cacheValidKey(toHex(pair.publicKey))
   return pair
 }
 
-/** 64 bytes; the same for the same key and message. */
+/** Returns a deterministic 64-byte signature. */
 export function sign(key: KeyPair, message: Uint8Array): Uint8Array {
   return plain(nodeSign(null, message, privateKeyOf(key)))
 }
 
-/** Whether `signature` over `message` holds under the rules above. Any bytes are safe to pass. */
+/** Verifies `signature` over `message` under the rules above. Safe for untrusted input. */
 export function verify(publicKey: Uint8Array, message: Uint8Array, signature: Uint8Array): boolean {
   if (publicKey.length !== 32 || signature.length !== 64 || isIdentity(signature)) return false
   const key = publicKeyOf(publicKey)
   return key !== undefined && nodeVerify(null, message, key, signature)
 }
 
-/** Rule 1, for enrolment: hands the key back or says what is wrong with it. */
+/** Validates a public key against rule 1, for enrollment. Returns the key or a refusal. */
 export function checkPublicKey(publicKey: Uint8Array): Outcome<Uint8Array, BadKey> {
   const bad = (detail: string) => refuse<BadKey>({ reason: 'bad_key', detail })
   if (publicKey.length !== 32) return bad(`expected 32 bytes, got ${publicKey.length}`)
   const name = toHex(publicKey)
-  if (soundKeys.has(name)) return ok(publicKey)
+  if (validKeys.has(name)) return ok(publicKey)
   let point: ed.Point
   try {
     point = ed.Point.fromBytes(publicKey)
@@ -111,20 +111,20 @@ export function checkPublicKey(publicKey: Uint8Array): Outcome<Uint8Array, BadKe
   if (!sameBytes(point.toBytes(), publicKey)) return bad('not the canonical encoding of a point')
   if (point.is0()) return bad('the identity point')
   if (!point.isTorsionFree()) return bad('not of prime order')
-  keepSound(name)
+  cacheValidKey(name)
   return ok(publicKey)
 }
 
-function keepSound(name: string): void {
-  if (soundKeys.size >= publicKeysCachedMax) soundKeys.clear()
-  soundKeys.add(name)
+function cacheValidKey(name: string): void {
+  if (validKeys.size >= publicKeysCachedMax) validKeys.clear()
+  validKeys.add(name)
 }
 
 /**
- * Keys that passed before: the check takes a millisecond, and an audit meets the same keys in
+ * Cache of validated keys. Validation takes a millisecond, and an audit encounters the same keys in
  * every log.
  */
-const soundKeys = new Set<string>()
+const validKeys = new Set<string>()
 
 export function sameBytes(left: Uint8Array, right: Uint8Array): boolean {
   return left.length === right.length && Buffer.compare(left, right) === 0
@@ -134,7 +134,7 @@ export function toHex(bytes: Uint8Array): string {
   return view(bytes).toString('hex')
 }
 
-/** Lower-case digits only, an even number of them. */
+/** Decodes an even number of lower-case hexadecimal digits. */
 export function fromHex(text: string): Uint8Array | undefined {
   if (text.length % 2 !== 0 || !/^[0-9a-f]*$/.test(text)) return undefined
   return new Uint8Array(Buffer.from(text, 'hex'))
@@ -144,13 +144,13 @@ export function toBase64(bytes: Uint8Array): string {
   return view(bytes).toString('base64')
 }
 
-/** Standard alphabet with padding (RFC 4648, section 4), in the one form that encodes to itself. */
+/** Decodes canonical base64 only: standard alphabet with padding (RFC 4648, section 4). */
 export function fromBase64(text: string): Uint8Array | undefined {
   const bytes = Buffer.from(text, 'base64')
   return bytes.toString('base64') === text ? new Uint8Array(bytes) : undefined
 }
 
-/** The same bytes without Buffer's methods: values compare equal whoever made them. */
+/** Converts a Buffer to a plain Uint8Array, so that equal bytes always compare as deeply equal. */
 function plain(buffer: Buffer): Uint8Array {
   return new Uint8Array(buffer.buffer, buffer.byteOffset, buffer.byteLength)
 }
@@ -159,7 +159,7 @@ function view(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
 }
 
-/** R = (0, 1), the one point of small order that rule 3 leaves. */
+/** Detects R = (0, 1), the only small-order point that rule 3 permits. */
 function isIdentity(signature: Uint8Array): boolean {
   if (signature[0] !== 1) return false
   for (let at = 1; at < 32; at++) if (signature[at] !== 0) return false
@@ -177,9 +177,9 @@ function privateKeyOf(key: KeyPair): KeyObject {
   return found
 }
 
-/** The keys of every site that there may be: root, log, statement, witness. A miss costs 1 ms. */
+/** Four keys per possible site: root, log, statement and witness. A cache miss costs 1 ms. */
 const publicKeysCachedMax = 4 * limits.sitesMax
-/** Imported keys, least recently used first; undefined marks one that `checkPublicKey` refuses. */
+/** LRU cache of imported keys; undefined marks a key that `checkPublicKey` rejected. */
 const publicKeys = new Map<string, KeyObject | undefined>()
 
 function publicKeyOf(publicKey: Uint8Array): KeyObject | undefined {
@@ -197,7 +197,7 @@ function publicKeyOf(publicKey: Uint8Array): KeyObject | undefined {
   return found
 }
 
-/** As a JWK: importing SPKI costs several times as much. */
+/** Imports the key as a JWK, which is several times faster than SPKI. */
 function importPublicKey(publicKey: Uint8Array, x: string): KeyObject | undefined {
   if (!checkPublicKey(publicKey).ok) return undefined
   return createPublicKey({ key: { kty: 'OKP', crv: 'Ed25519', x }, format: 'jwk' })

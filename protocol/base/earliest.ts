@@ -1,9 +1,9 @@
-// Finds the records of a table with the smallest numbers without a look at all of them: the next of
-// many timers, the newest of many jobs. A heap for each number, made when it is first asked for.
+// Finds the records of a table with the smallest values without a full scan, such as the next timer
+// or the newest job. Each `numberOf` function has a heap, which is built on first use.
 //
-// Invariants: whatever changes such a table says so by `noteChange`. What the heap holds of an
-// older value is passed over, and removed when it comes to the top. `numberOf` depends on the
-// record alone, and is the same function at every call.
+// Invariants: every change to such a table is reported through `noteChange`. Stale heap entries are
+// skipped, and removed when they reach the top. `numberOf` depends only on the record, and every
+// call passes the same function object.
 
 type Records = ReadonlyMap<string, unknown>
 type NumberOf = (record: never) => number
@@ -11,34 +11,34 @@ type Entry = readonly [key: string, value: number]
 
 const heaps = new WeakMap<Records, Map<NumberOf, Entry[]>>()
 
-/** Of a table of numbers. */
+/** The `numberOf` function for a table of numbers. */
 export const itself = (record: number): number => record
 
-/** Called after `key` has got this record in the table; undefined: it was removed. */
+/** Must be called after `key` is set to `record`; undefined means that it was removed. */
 export function noteChange(records: Records, key: string, record: unknown): void {
   if (record === undefined) return
   for (const [numberOf, heap] of heaps.get(records) ?? []) {
-    // Mostly old values: a new heap is made when it is asked for.
+    // Drop a heap that is mostly stale; the next query rebuilds it.
     if (heap.length > 4 * records.size + 1_024) heaps.get(records)?.delete(numberOf)
     else add(heap, [key, numberOf(record as never)])
   }
 }
 
-/** The smallest number of a table of numbers; undefined when it is empty. */
+/** Returns the minimum of a table of numbers, or undefined if it is empty. */
 export function smallest(records: Records): number | undefined {
   const heap = heapOf(records, itself)
   while (heap[0] && records.get(heap[0][0]) !== heap[0][1]) removeFirst(heap)
   return heap[0]?.[1]
 }
 
-/** The key of every record whose number is at most `most`, in no promised order. */
-export function keysUpTo(records: Records, most: number, numberOf: NumberOf = itself): Set<string> {
+/** Returns the keys of all records whose number is at most `max`, in unspecified order. */
+export function keysUpTo(records: Records, max: number, numberOf: NumberOf = itself): Set<string> {
   const heap = heapOf(records, numberOf)
   const found = new Set<string>()
   const left = [0]
   for (let at = left.pop(); at !== undefined; at = left.pop()) {
     const entry = heap[at]
-    if (!entry || entry[1] > most) continue
+    if (!entry || entry[1] > max) continue
     const record = records.get(entry[0])
     if (record !== undefined && numberOf(record as never) === entry[1]) found.add(entry[0])
     left.push(2 * at + 1, 2 * at + 2)
@@ -51,7 +51,7 @@ function heapOf(records: Records, numberOf: NumberOf): Entry[] {
   if (!all) heaps.set(records, (all = new Map<NumberOf, Entry[]>()))
   const known = all.get(numberOf)
   if (known) return known
-  // What is sorted is a heap.
+  // A sorted array is a valid heap.
   const heap = [...records]
     .map(([key, record]): Entry => [key, numberOf(record as never)])
     .sort((a, b) => a[1] - b[1])

@@ -1,11 +1,11 @@
-// Canonical JSON: every value has exactly one text, and only that text is read back. What is
-// signed, hashed, stored and sent are the same bytes, so nobody ever rebuilds them.
+// Encodes and decodes canonical JSON: every value has exactly one encoding, and the decoder accepts
+// no other. The same bytes are signed, hashed, stored and sent, so they are never re-serialized.
 //
-// Invariants: objects, arrays, strings and safe integers only. Keys are 1-64 of [a-z0-9_], sorted
-// bytewise and unique; `__proto__` and `constructor` are refused, so a plain object is a safe map
-// of what was read. Strings are well-formed Unicode in the shortest escapes (those of RFC 8785 and
-// JSON.stringify). Nesting is at most limits.jsonDepth and a string at most limits.jsonStringBytes,
-// for writer and reader alike.
+// Invariants: objects, arrays, strings and safe integers only. Keys are 1-64 of [a-z0-9_], unique
+// and sorted bytewise; `__proto__` and `constructor` are rejected, so a plain object is a safe map
+// of decoded input. Strings are well-formed Unicode with the shortest escapes (as in RFC 8785 and
+// JSON.stringify). The encoder and the decoder both limit nesting to limits.jsonDepth and strings
+// to limits.jsonStringBytes.
 
 import { assert } from './assert.ts'
 import { compareBytes } from './ids.ts'
@@ -14,7 +14,7 @@ import { ok, refuse, type Outcome } from './outcome.ts'
 
 export type Value = string | number | readonly Value[] | { readonly [key: string]: Value }
 
-/** Input that is not what it has to be; `detail` says where, what was expected and what came. */
+/** Refusal of invalid input; `detail` gives the location and the expected and actual values. */
 export interface Malformed {
   readonly reason: 'malformed'
   readonly detail: string
@@ -27,37 +27,37 @@ export function malformed(detail: string): { readonly ok: false; readonly refusa
   return refuse({ reason: 'malformed', detail })
 }
 
-/** The one text of `value`. A value outside the canonical form is our own bug, never input. */
+/** Returns the canonical encoding of `value`. A value that cannot be encoded is a bug. */
 export function encode(value: Value): string {
-  const fault: Fault = { detail: undefined }
-  const text = write(value, 0, fault)
-  assert(fault.detail === undefined, `encodable value: ${fault.detail}`)
+  const failure: Failure = { detail: undefined }
+  const text = write(value, 0, failure)
+  assert(failure.detail === undefined, `cannot encode value: ${failure.detail}`)
   return text
 }
 
-/** Reads a text of at most `bytesMax` UTF-8 bytes; refuses whatever does not encode to itself. */
+/** Parses at most `bytesMax` UTF-8 bytes. Rejects text that is not in canonical form. */
 export function decode(
   text: string,
-  bound: { readonly bytesMax: number },
+  limit: { readonly bytesMax: number },
 ): Outcome<Value, Malformed> {
-  if (exceedsBytes(text, bound.bytesMax)) return malformed(`more than ${bound.bytesMax} bytes`)
+  if (exceedsBytes(text, limit.bytesMax)) return malformed(`more than ${limit.bytesMax} bytes`)
   let parsed: unknown
   try {
     parsed = JSON.parse(text)
   } catch {
     return malformed(notJson)
   }
-  const fault: Fault = { detail: undefined }
-  const canonical = write(parsed, 0, fault)
-  if (fault.detail !== undefined) return malformed(fault.detail)
+  const failure: Failure = { detail: undefined }
+  const canonical = write(parsed, 0, failure)
+  if (failure.detail !== undefined) return malformed(failure.detail)
   if (canonical !== text) {
     // The published test vectors contain "not canonical".
-    return malformed('not canonical: keys sorted and unique, no spaces, shortest escapes')
+    return malformed('not canonical: expected sorted unique keys, no spaces and shortest escapes')
   }
   return ok(parsed as Value)
 }
 
-/** Whether `text` takes more than `bytesMax` bytes as UTF-8; counts only in case of doubt. */
+/** Checks whether `text` exceeds `bytesMax` UTF-8 bytes; counts bytes only when necessary. */
 export function exceedsBytes(text: string, bytesMax: number): boolean {
   if (text.length > bytesMax) return true
   return text.length * 3 > bytesMax && Buffer.byteLength(text) > bytesMax
@@ -65,7 +65,10 @@ export function exceedsBytes(text: string, bytesMax: number): boolean {
 
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
-/** The text of bytes from outside; undefined unless UTF-8, so no two byte strings read alike. */
+/**
+ * Decodes UTF-8 strictly, so that distinct byte strings never yield the same text. Returns
+ * undefined for invalid input.
+ */
 export function fromUtf8(bytes: Uint8Array): string | undefined {
   try {
     return utf8.decode(bytes)
@@ -74,15 +77,15 @@ export function fromUtf8(bytes: Uint8Array): string | undefined {
   }
 }
 
-interface Fault {
+interface Failure {
   detail: string | undefined
 }
 
 const keyPattern = /^[a-z0-9_]{1,64}$/
-/** Strings of these characters alone are their own escape; all else goes through JSON.stringify. */
+/** Strings of only these characters need no escaping; all others go through JSON.stringify. */
 const plainPattern = /^[ !#-[\]-~]*$/
 
-/** Keys that were found good: few, and they come in every document. */
+/** Cache of validated keys. The same few keys occur in every document. */
 const knownKeys = new Set<string>()
 const knownKeysMax = 1_024
 
@@ -92,55 +95,57 @@ function learnKey(key: string): boolean {
   return true
 }
 
-/** Whether `key` may name a member of a canonical object. */
+/** Checks whether `key` is a valid key of a canonical object. */
 export function isKey(key: string): boolean {
   return keyPattern.test(key) && key !== '__proto__' && key !== 'constructor'
 }
 
-/** Writes any value; the first thing that is not canonical goes to `fault` and ends the work. */
-function write(value: unknown, depth: number, fault: Fault): string {
-  if (typeof value === 'string') return writeString(value, fault)
+/** Serializes a value. Stops at the first non-canonical part and records it in `failure`. */
+function write(value: unknown, depth: number, failure: Failure): string {
+  if (typeof value === 'string') return writeString(value, failure)
   if (typeof value === 'number') {
     if (Number.isSafeInteger(value) && !Object.is(value, -0)) return String(value)
-    return fail(fault, 'a number that is not a safe integer')
+    return fail(failure, 'a number that is not a safe integer')
   }
   if (typeof value !== 'object' || value === null) {
-    return fail(fault, value === null ? 'null' : `a ${typeof value}`)
+    return fail(failure, value === null ? 'null' : `a ${typeof value}`)
   }
-  if (depth >= limits.jsonDepth) return fail(fault, `nesting deeper than ${limits.jsonDepth}`)
-  return Array.isArray(value) ? writeList(value, depth, fault) : writeObject(value, depth, fault)
+  if (depth >= limits.jsonDepth) return fail(failure, `nesting deeper than ${limits.jsonDepth}`)
+  return Array.isArray(value)
+    ? writeList(value, depth, failure)
+    : writeObject(value, depth, failure)
 }
 
-function writeString(value: string, fault: Fault): string {
+function writeString(value: string, failure: Failure): string {
   if (exceedsBytes(value, limits.jsonStringBytes)) {
-    return fail(fault, `a string of more than ${limits.jsonStringBytes} bytes`)
+    return fail(failure, `a string of more than ${limits.jsonStringBytes} bytes`)
   }
   if (plainPattern.test(value)) return `"${value}"`
-  if (!value.isWellFormed()) return fail(fault, 'a string with half a surrogate pair')
+  if (!value.isWellFormed()) return fail(failure, 'a string with an unpaired surrogate')
   return JSON.stringify(value)
 }
 
-function writeList(value: readonly unknown[], depth: number, fault: Fault): string {
+function writeList(value: readonly unknown[], depth: number, failure: Failure): string {
   let text = '['
-  for (let at = 0; at < value.length && fault.detail === undefined; at++) {
+  for (let at = 0; at < value.length && failure.detail === undefined; at++) {
     if (at > 0) text += ','
-    text += write(value[at], depth + 1, fault)
+    text += write(value[at], depth + 1, failure)
   }
   return `${text}]`
 }
 
-function writeObject(value: object, depth: number, fault: Fault): string {
+function writeObject(value: object, depth: number, failure: Failure): string {
   const members = value as { readonly [key: string]: unknown }
   const keys = Object.keys(value)
   if (!isSorted(keys)) keys.sort(compareBytes)
   let text = '{'
   for (const key of keys) {
-    if (fault.detail !== undefined) break
+    if (failure.detail !== undefined) break
     if (!knownKeys.has(key) && !learnKey(key)) {
-      return fail(fault, `the key ${JSON.stringify(key.slice(0, 80))}`)
+      return fail(failure, `the key ${JSON.stringify(key.slice(0, 80))}`)
     }
     if (text.length > 1) text += ','
-    text += `"${key}":${write(members[key], depth + 1, fault)}`
+    text += `"${key}":${write(members[key], depth + 1, failure)}`
   }
   return `${text}}`
 }
@@ -153,7 +158,7 @@ function isSorted(keys: readonly string[]): boolean {
 }
 
 // The published test vectors contain "safe integer", "nesting deeper" and "the key".
-function fail(fault: Fault, detail: string): string {
-  fault.detail ??= detail
+function fail(failure: Failure, detail: string): string {
+  failure.detail ??= detail
   return ''
 }

@@ -1,11 +1,11 @@
-// A signed document with its domain in front: a note whose text is
+// Signs and parses domain-separated documents. Each is a signed note with the text
 //
 //     gridnode/v1/<kind>
 //     <one line of canonical JSON>
 //
-// Invariants: one author, one signature, one encoding. The first line keeps kinds (and checkpoints
-// and cosignatures, whose first lines differ) from being read as one another. `sid` is the hash of
-// the text, so it names the statement whoever signed it; parsing says nothing about who did.
+// Invariants: one author, one signature, one encoding. The first line prevents one kind from being
+// read as another, or as a checkpoint or cosignature. `sid` is the hash of the text, so it
+// identifies the statement regardless of the signer. Parsing does not verify the signature.
 
 import { assert } from './assert.ts'
 import { sha256Hex } from './crypto.ts'
@@ -42,18 +42,18 @@ export function seal(
   return { note: signNote(text, signer), sid: sha256Hex(text) }
 }
 
-/** What is signed, and hashed for the `sid`. */
+/** Returns the text that is signed, and hashed to obtain the `sid`. */
 export function sealedText(kind: string, body: Value): string {
-  assert(kindPattern.test(kind), 'a kind is 1-64 of [a-z0-9_-] and starts with a letter')
+  assert(kindPattern.test(kind), 'a kind must be 1-64 of [a-z0-9_-] and start with a letter')
   return `${domain}${kind}\n${encode(body)}\n`
 }
 
-/** Syntax only: one signature, the domain line, one line of canonical JSON and nothing more. */
+/** Checks syntax only: one signature, the domain line and exactly one line of canonical JSON. */
 export function parseSealed(
   note: string,
-  bound: { readonly bytesMax: number },
+  limit: { readonly bytesMax: number },
 ): Outcome<Sealed, Malformed> {
-  const open = parseNote(note, bound)
+  const open = parseNote(note, limit)
   if (!open.ok) return open
   const { text, signatures } = open.value
   const signature = signatures[0]
@@ -67,15 +67,15 @@ export function parseSealed(
     return malformed('the first line is not gridnode/v1/<kind>')
   }
   if (text.indexOf('\n', firstLineEnd + 1) !== text.length - 1) {
-    return malformed('the text is not two lines')
+    return malformed('the text must have exactly two lines')
   }
-  const body = decode(text.slice(firstLineEnd + 1, -1), bound)
+  const body = decode(text.slice(firstLineEnd + 1, -1), limit)
   if (!body.ok) return body
   const sid = sha256Hex(text)
   return ok({ kind, body: body.value, sid, signerName: signature.name, open: open.value })
 }
 
-/** Whether the document's one signature is the verifier's. */
+/** Verifies the document's signature with the verifier's key. */
 export function verifySealed(sealed: Sealed, verifier: Verifier): boolean {
   return verifyNote(sealed.open, verifier)
 }

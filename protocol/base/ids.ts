@@ -1,5 +1,5 @@
-// Types for names and ids that sites exchange: branded strings, each with one function that makes
-// it from input. An order that can reach the wire or the ledger is always `compareBytes`.
+// Names and ids that sites exchange, as branded strings with one parser each. Any sort order that
+// can reach the wire or the ledger must use `compareBytes`.
 
 declare const brand: unique symbol
 type Branded<Base, Name> = Base & { readonly [brand]: Name }
@@ -12,11 +12,11 @@ export type Hash = Branded<string, 'Hash'>
 export type Sid = Hash
 /** A federation's identity: the sid of its `federation` statement. */
 export type FederationId = Hash
-/** A job's identity: `<12 hex digits>`, unique at its home by construction. */
+/** A job id: 12 hex digits, unique at the job's home by construction. */
 export type JobId = Branded<string, 'JobId'>
-/** A contract's identity: the first 16 hex digits of the home's `contract` statement. */
+/** A contract id: the first 16 hex digits of the sid of the home's `contract` statement. */
 export type ContractId = Branded<string, 'ContractId'>
-/** A tranche's identity: the first 16 hex digits of its `hold` statement. */
+/** A tranche id: the first 16 hex digits of the sid of its `hold` statement. */
 export type TrancheId = Branded<string, 'TrancheId'>
 
 const siteNamePattern =
@@ -45,17 +45,17 @@ export function parseTrancheId(text: string): TrancheId | undefined {
   return shortIdPattern.test(text) ? (text as TrancheId) : undefined
 }
 
-/** The contract that a home's `contract` statement opens. */
+/** Returns the id of the contract that a home's `contract` statement opens. */
 export function contractIdOf(sid: Sid): ContractId {
   return sid.slice(0, 16) as ContractId
 }
 
-/** The tranche that a `hold` statement pays for. */
+/** Returns the id of the tranche that a `hold` statement pays for. */
 export function trancheIdOf(sid: Sid): TrancheId {
   return sid.slice(0, 16) as TrancheId
 }
 
-/** Byte-wise order of two strings (UTF-16 code units; ids and names are ASCII). */
+/** Compares two strings bytewise (by UTF-16 code units; ids and names are ASCII). */
 export function compareBytes(left: string, right: string): number {
   return left < right ? -1 : left > right ? 1 : 0
 }

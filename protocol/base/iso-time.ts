@@ -1,6 +1,9 @@
-// Writes moments as people read them, in UTC. `protocol/` has no clock of its own and no time zone.
+// Formats timestamps in UTC. `protocol/` has no access to a clock or a time zone.
 
-/** `2026-11-20T12:04:31.123Z`; years 1970 to 9999 (days to a civil date after Howard Hinnant). */
+/**
+ * Formats as `2026-11-20T12:04:31.123Z`, for the years 1970 to 9999. Uses Howard Hinnant's
+ * algorithm for civil dates.
+ */
 export function isoTime(epochMs: number): string {
   const pad = (value: number, digits = 2): string => String(value).padStart(digits, '0')
   const dayMs = 86_400_000
@@ -22,7 +25,7 @@ export function isoTime(epochMs: number): string {
   return `${pad(year, 4)}-${pad(month)}-${pad(day)}T${pad(hours)}:${pad(minutes)}:${seconds}Z`
 }
 
-/** `2026-11-20 12:04:31Z`, in sentences for people; the command line shows it in their own zone. */
+/** Formats as `2026-11-20 12:04:31Z`, for messages. Clients convert this form to local time. */
 export function timeText(epochMs: number): string {
   return `${isoTime(epochMs).slice(0, 19).replace('T', ' ')}Z`
 }

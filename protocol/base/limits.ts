@@ -1,4 +1,4 @@
-// All bounds in one place. What is full refuses, and is counted. Units are in the names.
+// Defines the protocol's limits. Input beyond a limit is rejected and counted. Names include units.
 
 export const limits = {
   statementBytes: 16 * 1024,
@@ -8,23 +8,23 @@ export const limits = {
   jsonStringBytes: 1024 * 1024,
 
   sitesMax: 10_000,
-  /** Up to so many members each is linked to each other; of more, to some [LINK-1]. */
+  /** Largest federation that is a full mesh; in larger ones a site links to a subset [LINK-1]. */
   linkedToAll: 256,
-  /** Proofs that sites lied, of up to 144 KiB. */
+  /** Number of stored proofs of misbehavior, each up to 144 KiB. */
   evidenceKept: 1_000,
-  /** Sites whose members and offers two sites compare in one exchange. */
+  /** Number of sites whose membership and offers two sites compare in one exchange. */
   sitesPerPage: 64,
-  /** Heads of other logs that one exchange shows. */
+  /** Number of heads of other logs sent in one exchange. */
   headsPerExchange: 4,
   attributesPerOffer: 64,
   offersPerMinutePerSite: 30,
 
   jobsOpen: 10_000,
   tasksPerJob: 100_000,
-  /** The largest number that a task of an array may have. */
+  /** Largest task number in a job array. */
   taskNumberMax: 999_999_999,
   tasksPerTranche: 1_000,
-  /** Brief tasks that share one slot of a contract. */
+  /** Number of short tasks that share one slot of a contract. */
   tasksPerPlace: 8,
   scriptBytes: 1024 * 1024,
   filesPerManifest: 100_000,
@@ -32,15 +32,15 @@ export const limits = {
   chunkBytes: 4 * 1024 * 1024,
 
   shortlistSites: 16,
-  /** Sites that a round of an auction names among those that cannot win; it counts the rest. */
+  /** Number of ineligible sites that an auction round lists by name; the rest are only counted. */
   unfitSitesNamed: 64,
   taskAttempts: 5,
-  /** How often a task may be requeued with its files. */
+  /** Number of times that a task may be requeued with its files. */
   taskRestarts: 1_000,
   bidsOpenPerHost: 1_000,
   bidsOpenPerHome: 250,
   contractsOpenPerHost: 10_000,
-  /** Of the signed jobs that a host keeps for one home while their contracts last. */
+  /** Total size of the signed jobs that a host stores for the open contracts of one home. */
   hostJobCharactersPerHome: 64 * 1024 * 1024,
 
   outboxStatementsPerPeer: 100_000,

@@ -1,9 +1,9 @@
 // The Merkle tree of RFC 6962 (section 2.1) with SHA-256: roots, inclusion and consistency proofs.
 //
-// A node (level, index) stands for the complete subtree over leaves index·2^level …
-// (index+1)·2^level − 1; it never changes once it is there. A tree of any size is a row of complete
-// subtrees, its peaks, so a frontier of log2(size) hashes is enough to append, and complete nodes
-// are enough for every proof.
+// A node (level, index) represents the complete subtree over leaves index·2^level …
+// (index+1)·2^level − 1, and is immutable. A tree of any size is a sequence of complete subtrees,
+// its peaks. A frontier of log2(size) hashes therefore suffices to append, and complete nodes
+// suffice for every proof.
 
 import { assert } from './assert.ts'
 import { sameBytes, sha256 } from './crypto.ts'
@@ -20,7 +20,7 @@ export interface TreeNode {
   readonly hash: Uint8Array
 }
 
-/** The stored hash of a complete subtree; the caller has every one below the size it names. */
+/** Returns the stored hash of a complete subtree. All subtrees within the tree size must exist. */
 export type NodeAt = (level: number, index: number) => Uint8Array
 
 export const emptyFrontier: Frontier = { size: 0, peaks: [] }
@@ -32,7 +32,7 @@ export function leafHash(leaf: Uint8Array): Uint8Array {
   return sha256(bytes)
 }
 
-/** SHA-256(0x01 ‖ left ‖ right): no node can be taken for a leaf. */
+/** SHA-256(0x01 ‖ left ‖ right). The prefix distinguishes interior nodes from leaves. */
 export function nodeHash(left: Uint8Array, right: Uint8Array): Uint8Array {
   const bytes = new Uint8Array(1 + left.length + right.length)
   bytes[0] = 1
@@ -41,7 +41,7 @@ export function nodeHash(left: Uint8Array, right: Uint8Array): Uint8Array {
   return sha256(bytes)
 }
 
-/** Adds one leaf; `nodes` are the subtrees it completes, from the leaf itself (level 0) upwards. */
+/** Appends a leaf; `nodes` are the subtrees it completes, from the leaf (level 0) upward. */
 export function append(
   frontier: Frontier,
   leaf: Uint8Array,
@@ -49,7 +49,7 @@ export function append(
   return appendHash(frontier, leafHash(leaf))
 }
 
-/** As `append`, for a leaf whose hash is already known. */
+/** Like `append`, for a leaf whose hash is already known. */
 export function appendHash(
   frontier: Frontier,
   hashOfLeaf: Uint8Array,
@@ -59,7 +59,7 @@ export function appendHash(
   const nodes = [node]
   while (node.index % 2 === 1) {
     const left = peaks.pop()
-    assert(left, 'a frontier has a peak for each bit of its size')
+    assert(left, 'a frontier must have a peak for each bit of its size')
     node = { level: node.level + 1, index: half(node.index), hash: nodeHash(left, node.hash) }
     nodes.push(node)
   }
@@ -67,19 +67,19 @@ export function appendHash(
   return { frontier: { size: frontier.size + 1, peaks }, nodes }
 }
 
-/** MTH of the whole tree; the empty tree's root is the hash of nothing. */
+/** Returns the root hash (MTH). The root of the empty tree is the hash of the empty string. */
 export function root(frontier: Frontier): Uint8Array {
   return fold(frontier.peaks)
 }
 
-/** The frontier of the first `size` leaves of a stored tree. */
+/** Returns the frontier of the first `size` leaves of a stored tree. */
 export function frontierAt(size: number, nodeAt: NodeAt): Frontier {
   return { size, peaks: subtrees(0, size).map(({ level, index }) => nodeAt(level, index)) }
 }
 
-/** PATH(index, D[size]): sibling hashes from the leaf upwards. */
+/** Returns PATH(index, D[size]): the sibling hashes from the leaf upward. */
 export function inclusionProof(index: number, size: number, nodeAt: NodeAt): Uint8Array[] {
-  assert(isCount(size) && isCount(index) && index < size, 'the leaf lies in the tree')
+  assert(isCount(size) && isCount(index) && index < size, 'the leaf must be in the tree')
   const proof: Uint8Array[] = []
   let [low, high] = [0, size]
   while (high - low > 1) {
@@ -95,7 +95,7 @@ export function inclusionProof(index: number, size: number, nodeAt: NodeAt): Uin
   return proof.reverse()
 }
 
-/** Whether the leaf with that hash is number `index` of the tree of that size and root. */
+/** Verifies that the leaf is at `index` in the tree with the given size and root. */
 export function verifyInclusion(claim: {
   readonly leafHash: Uint8Array
   readonly index: number
@@ -122,9 +122,9 @@ export function verifyInclusion(claim: {
   return last === 0 && sameBytes(hash, claim.root)
 }
 
-/** PROOF(from, D[to]); empty when there is nothing to show (`from` is 0 or equals `to`). */
+/** Returns PROOF(from, D[to]), which is empty if `from` is 0 or equals `to`. */
 export function consistencyProof(from: number, to: number, nodeAt: NodeAt): Uint8Array[] {
-  assert(isCount(from) && isCount(to) && from <= to, 'the older tree is no larger')
+  assert(isCount(from) && isCount(to) && from <= to, 'the older tree must not be larger')
   if (from === 0 || from === to) return []
   const proof: Uint8Array[] = []
   let [low, high] = [0, to]
@@ -142,7 +142,7 @@ export function consistencyProof(from: number, to: number, nodeAt: NodeAt): Uint
   return proof.reverse()
 }
 
-/** Whether the tree (to, toRoot) has the tree (from, fromRoot) as its beginning. */
+/** Verifies that the tree (from, fromRoot) is a prefix of the tree (to, toRoot). */
 export function verifyConsistency(claim: {
   readonly from: number
   readonly to: number
@@ -157,7 +157,7 @@ export function verifyConsistency(claim: {
   if (from === 0) return proof.length === 0 && sameBytes(fromRoot, root(emptyFrontier))
   let [node, last] = [from - 1, to - 1]
   while (node % 2 === 1) [node, last] = [half(node), half(last)]
-  // When `from` is a power of two its root is itself the first node and is left out of the proof.
+  // If `from` is a power of two, its root is the first node and is omitted from the proof.
   const path = node === 0 ? [fromRoot, ...proof] : proof
   const first = path[0]
   if (!first) return false
@@ -177,12 +177,12 @@ export function verifyConsistency(claim: {
   return last === 0 && sameBytes(older, fromRoot) && sameBytes(newer, toRoot)
 }
 
-/** MTH(D[low:high]) from complete nodes; the range is one that the tree splits into. */
+/** Computes MTH(D[low:high]) from complete nodes. The range must be a subtree. */
 function rangeHash(low: number, high: number, nodeAt: NodeAt): Uint8Array {
   return fold(subtrees(low, high).map(({ level, index }) => nodeAt(level, index)))
 }
 
-/** The complete subtrees that make up leaves low … high − 1, widest first. */
+/** Returns the complete subtrees that cover leaves low … high − 1, widest first. */
 function subtrees(low: number, high: number): { level: number; index: number }[] {
   const found: { level: number; index: number }[] = []
   for (let at = low; at < high;) {
@@ -202,14 +202,14 @@ function fold(peaks: readonly Uint8Array[]): Uint8Array {
   return hash
 }
 
-/** The largest power of two below `width`. */
+/** Returns the largest power of two below `width`. */
 function splitOf(width: number): number {
   let split = 1
   while (split * 2 < width) split *= 2
   return split
 }
 
-/** Integer half, rounded down; shifts would cut numbers above 2^31. */
+/** Divides by two, rounding down. A shift would truncate numbers above 2^31. */
 function half(value: number): number {
   return (value - (value % 2)) / 2
 }

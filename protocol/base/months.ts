@@ -1,19 +1,19 @@
-// Months and dates of the calendar in UTC, as texts such as `2026-03` that sort by time.
+// Calendar months and dates in UTC, as strings such as `2026-03` that sort chronologically.
 
 const dayMs = 86_400_000
-/** Days of 400 years, after which the calendar repeats. */
+/** Days in the 400-year Gregorian cycle. */
 const cycleDays = 146_097
-/** From 1 March of the year 0: a year that begins in March has its leap day last. */
+/** Counted from March 1 of year 0. A year that starts in March ends with its leap day. */
 const daysBefore1970 = 719_468
-/** Further years have no four digits. */
+/** The last year with four digits. */
 const lastYear = 9_999
 
-/** The month of a time; times after the year 9999 belong to its last month. */
+/** Returns the month of a timestamp, clamped to December 9999. */
 export function monthOf(epochMs: number): string {
   return dateOf(epochMs).month
 }
 
-/** As ISO 8601 has it, to the millisecond; for times from 1970 to 9999. */
+/** Formats a timestamp from 1970 to 9999 as ISO 8601, with milliseconds. */
 export function dateTimeText(epochMs: number): string {
   const { month, day } = dateOf(epochMs)
   const inDay = epochMs % dayMs
@@ -31,14 +31,14 @@ function dateOf(epochMs: number): { readonly month: string; readonly day: number
     Math.floor(day / 1_460) - Math.floor(day / 36_524) + Math.floor(day / (cycleDays - 1))
   const year = Math.floor((day - leapDays) / 365)
   const dayOfYear = day - (365 * year + Math.floor(year / 4) - Math.floor(year / 100))
-  // March is 0. Five months from March on have 153 days, and so have the next five.
+  // March is month 0. March to July have 153 days, as do August to December.
   const month = Math.floor((5 * dayOfYear + 2) / 153)
   const isNextYear = month >= 10
   const months = (cycle * 400 + year + (isNextYear ? 1 : 0)) * 12 + ((month + 2) % 12)
   return { month: monthText(months), day: dayOfYear - Math.floor((153 * month + 2) / 5) + 1 }
 }
 
-/** `2027-01` is 1 after `2026-12`; negative: before. */
+/** Adds `count` months, which may be negative: `2026-12` plus 1 is `2027-01`. */
 export function monthAfter(month: string, count = 1): string {
   const [year = 0, number = 1] = month.split('-').map(Number)
   return monthText(year * 12 + number - 1 + count)
@@ -50,7 +50,7 @@ function monthText(months: number): string {
   return `${String(year).padStart(4, '0')}-${String(month).padStart(2, '0')}`
 }
 
-/** Undefined for what is no month. */
+/** Returns undefined if the text is not a valid month. */
 export function parseMonth(text: string): string | undefined {
   return /^[0-9]{4}-(0[1-9]|1[0-2])$/.test(text) ? text : undefined
 }
@@ -61,8 +61,8 @@ export interface Months {
 }
 
 /**
- * The first and the last month of `2026-03`, `2026-01..2026-03`, `2026` or `last-month`; of '' all.
- * Undefined for anything else.
+ * Parses `2026-03`, `2026-01..2026-03`, `2026` or `last-month` into a range of months. The empty
+ * string selects all months. Returns undefined for other input.
  */
 export function parseMonths(text: string, now: string): Months | undefined {
   if (text === '') return { from: '1970-01', until: '9999-12' }
@@ -75,10 +75,10 @@ export function parseMonths(text: string, now: string): Months | undefined {
     : undefined
 }
 
-/** When a month begins, in milliseconds since 1970. */
+/** Returns the start of a month in milliseconds since 1970. */
 export function monthStart(month: string): number {
   const [year = 0, number = 1] = month.split('-').map(Number)
-  // As in `monthOf`: a year begins in March.
+  // As in `monthOf`, the year starts in March.
   const months = (number + 9) % 12
   const years = number > 2 ? year : year - 1
   const leapDays = Math.floor(years / 4) - Math.floor(years / 100) + Math.floor(years / 400)

@@ -1,14 +1,13 @@
-// Patterns for the names of jobs, as batch schedulers have them: `*` stands for any characters, `?`
-// for one. All else stands for itself.
+// Matches job names against wildcard patterns, as batch schedulers do: `*` matches any string, `?`
+// any single character, and all other characters match themselves.
 //
-// The time is in proportion to both lengths together, whatever the pattern: a person of another
-// site may have written it.
+// Matching never takes exponential time, because the pattern may come from a user of another site.
 
 export function isPattern(text: string): boolean {
   return /[*?]/.test(text)
 }
 
-/** Of a site the first part of its name is enough: `birch` is `birch.example`. */
+/** Matches a site name. The first label is sufficient: `birch` matches `birch.example`. */
 export function likeSite(pattern: string, site: string): boolean {
   return likeName(pattern, site) || site.startsWith(`${pattern}.`)
 }
@@ -23,7 +22,7 @@ export function likeName(pattern: string, name: string): boolean {
       at++
       letter++
     } else if (star >= 0) {
-      // The last star takes one character more.
+      // Backtrack: the last `*` consumes one more character.
       at = star + 1
       letter = ++resume
     } else return false

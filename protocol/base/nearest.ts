@@ -1,38 +1,36 @@
-// Finds the known name that a person may have meant, for unknown options, keys and commands.
+// Suggests corrections for misspelled options, keys and commands.
 
-/** The known word that is one typing error away; undefined when none is near. */
+/** Returns the known word that is within a typo of `word`, or undefined if there is none. */
 export function nearest(word: string, known: readonly string[]): string | undefined {
   let best: { readonly name: string; readonly distance: number } | undefined
-  const far = word.length < 6 ? 1 : 2
+  const distanceMax = word.length < 6 ? 1 : 2
   for (const name of known) {
     const starts = word.length >= 2 && (name.startsWith(word) || word.startsWith(name))
-    if (!starts && Math.abs(word.length - name.length) > far) continue
+    if (!starts && Math.abs(word.length - name.length) > distanceMax) continue
     const distance = starts ? 1 : editDistance(word, name)
     if (!best || distance < best.distance) best = { name, distance }
   }
-  return best && best.distance <= far ? best.name : undefined
+  return best && best.distance <= distanceMax ? best.name : undefined
 }
 
-/**
- * At most `count` of `known` that look like `word`, the likeliest first; none when all are far off.
- */
+/** Returns at most `count` known words that resemble `word`, closest first. */
 export function nearestFew(word: string, known: readonly string[], count: number): string[] {
-  const bound = Math.max(2, Math.floor(word.length / 3))
+  const distanceMax = Math.max(2, Math.floor(word.length / 3))
   return known
     .map((name) => ({ name, distance: editDistance(word, name) }))
-    .filter(({ name, distance }) => distance <= bound || startsAlike(word, name))
+    .filter(({ name, distance }) => distance <= distanceMax || sharesPrefix(word, name))
     .sort((left, right) => left.distance - right.distance)
     .slice(0, count)
     .map(({ name }) => name)
 }
 
-function startsAlike(word: string, name: string): boolean {
+function sharesPrefix(word: string, name: string): boolean {
   return word.length >= 3 && (name.startsWith(word) || word.startsWith(name))
 }
 
 const charactersMax = 64
 
-/** Insertions, deletions, substitutions and swaps of neighbours from one word to the other. */
+/** Counts the insertions, deletions, substitutions and transpositions between two words. */
 function editDistance(left: string, right: string): number {
   if (left.length > charactersMax || right.length > charactersMax) return charactersMax
   const rows: number[][] = [Array.from({ length: right.length + 1 }, (_, i) => i)]

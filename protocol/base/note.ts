@@ -1,12 +1,12 @@
-// Signed notes: text and the signatures over it, as C2SP signed-note has them (Go: sumdb/note).
+// Signs, parses and verifies signed notes as specified by C2SP signed-note (Go: sumdb/note).
 //
 //     <text, ending in a newline>
 //     <empty line>
 //     — <key name> base64(key id ‖ signature)
 //
-// Invariants of a parsed note: the text ends in a newline, holds no control character but newlines
-// and no broken Unicode; one or more signatures, each with a name without spaces or plus and
-// strict base64. A parsed note proves nothing until `verifyNote` says so.
+// Invariants of a parsed note: the text is well-formed Unicode, ends in a newline and contains no
+// other control characters. There is at least one signature; each has a name without spaces or plus
+// signs, and strict base64. A parsed note is untrusted until `verifyNote` accepts it.
 
 import { assert } from './assert.ts'
 import { fromBase64, sha256, sign, toBase64, verify, type KeyPair } from './crypto.ts'
@@ -26,9 +26,9 @@ export interface Verifier {
 
 export interface NoteSignature {
   readonly name: string
-  /** The first four bytes, big-endian: with the name it tells which key is meant, and no more. */
+  /** The first four bytes, big-endian. Together with the name it only selects the key. */
   readonly keyId: number
-  /** What follows the key id; 64 bytes for Ed25519, 8 more before them in a cosignature. */
+  /** The bytes after the key id: 64 for Ed25519, preceded by 8 more in a cosignature. */
   readonly signature: Uint8Array
 }
 
@@ -40,16 +40,16 @@ export interface OpenNote {
 /** Signature types of C2SP signed-note: a plain note, and a witness's timestamped cosignature. */
 export const noteAlgorithm = { ed25519: 0x01, cosignature: 0x04 } as const
 
-/** Every verifier has to take 16, and notes between sites have no more. */
-const signaturesUsual = 16
+/** Every verifier must accept 16 signatures, and notes between sites never have more. */
+const signaturesMaxDefault = 16
 
 /**
- * For the head of a log, which witnesses from outside may have signed, too. C2SP signed-note lets a
- * note have more than 16 signatures; one by ML-DSA-44 has 2,420 bytes.
+ * Limits for a log head, which external witnesses may also have signed. C2SP signed-note permits
+ * more than 16 signatures, and an ML-DSA-44 signature is 2,420 bytes.
  */
 export const headBounds = { bytesMax: 256 * 1024, signaturesMax: 64 } as const
 
-/** SHA-256(name ‖ newline ‖ algorithm ‖ key), its first four bytes as a number. */
+/** Returns the first four bytes of SHA-256(name ‖ newline ‖ algorithm ‖ key) as a number. */
 export function keyId(
   name: string,
   publicKey: Uint8Array,
@@ -58,39 +58,43 @@ export function keyId(
   return readKeyId(sha256(`${name}\n`, Uint8Array.of(algorithm), publicKey))
 }
 
-/** `text` followed by one signature; our own text that breaks the form is a bug. */
+/** Returns `text` followed by one signature. Invalid note text is a bug in the caller. */
 export function signNote(text: string, signer: Signer): string {
-  assert(isNoteText(text), 'a note text ends in a newline and has no other control characters')
+  assert(
+    isNoteText(text),
+    'note text must end in a newline and contain no other control characters',
+  )
   const id = keyId(signer.name, signer.key.publicKey)
   const signature = sign(signer.key, Buffer.from(text))
   return `${text}\n${signatureLine({ name: signer.name, keyId: id, signature })}`
 }
 
-/** One signature line with its newline, to append to a note that is signed already. */
+/** Formats a signature line, including its newline, to append to a signed note. */
 export function signatureLine(signed: NoteSignature): string {
-  assert(isKeyName(signed.name), 'a key name has no spaces and no plus')
+  assert(isKeyName(signed.name), 'a key name must not contain spaces or a plus sign')
   const bytes = new Uint8Array(4 + signed.signature.length)
   new DataView(bytes.buffer).setUint32(0, signed.keyId)
   bytes.set(signed.signature, 4)
   return `— ${signed.name} ${toBase64(bytes)}\n`
 }
 
-/** The note whose text is `open.text`, with its signatures in their order. */
+/** Serializes a parsed note, preserving the order of its signatures. */
 export function formatNote(open: OpenNote): string {
   return `${open.text}\n${open.signatures.map(signatureLine).join('')}`
 }
 
 export function parseNote(
   note: string,
-  bound: { readonly bytesMax: number; readonly signaturesMax?: number },
+  limit: { readonly bytesMax: number; readonly signaturesMax?: number },
 ): Outcome<OpenNote, Malformed> {
-  if (exceedsBytes(note, bound.bytesMax)) return malformed(`more than ${bound.bytesMax} bytes`)
+  if (exceedsBytes(note, limit.bytesMax)) return malformed(`more than ${limit.bytesMax} bytes`)
   const split = note.lastIndexOf('\n\n')
   if (split < 0) return malformed('no empty line between text and signatures')
   const text = noteText(note.slice(0, split + 1))
-  if (text === undefined) return malformed('control characters or broken Unicode in the text')
+  if (text === undefined)
+    return malformed('the text contains control characters or invalid Unicode')
   if (!note.endsWith('\n')) return malformed('the note does not end in a newline')
-  const { signaturesMax = signaturesUsual } = bound
+  const { signaturesMax = signaturesMaxDefault } = limit
   const lines = note.slice(split + 2, -1).split('\n', signaturesMax + 1)
   if (lines.length > signaturesMax) return malformed(`more than ${signaturesMax} signatures`)
   const signatures: NoteSignature[] = []
@@ -103,8 +107,8 @@ export function parseNote(
 }
 
 /**
- * Whether the verifier's key has signed the text. As in Go, the first signature under the
- * verifier's name and key id decides; signatures of other keys are ignored.
+ * Checks whether the verifier's key signed the text. As in Go, only the first signature with the
+ * verifier's name and key id is considered; signatures of other keys are ignored.
  */
 export function verifyNote(note: OpenNote, verifier: Verifier): boolean {
   const id = keyId(verifier.name, verifier.publicKey)
@@ -115,19 +119,22 @@ export function verifyNote(note: OpenNote, verifier: Verifier): boolean {
   return false
 }
 
-/** Whether `name` may name a key: not empty, no Unicode space, plus or ASCII control character. */
+/** Validates a key name: not empty, and no Unicode space, plus sign or ASCII control character. */
 export function isKeyName(name: string): boolean {
   return /^[^\p{White_Space}+\x00-\x1f]+$/u.test(name) && name.isWellFormed()
 }
 
-/** `text` if it is a note's; the dash below it made its characters wide, and they need not be. */
+/**
+ * Returns `text` if it is valid note text. ASCII text is copied to a one-byte string, because the
+ * em dash in the signature lines makes V8 store the note with two bytes per character.
+ */
 function noteText(text: string): string | undefined {
   if (!text.endsWith('\n')) return undefined
   if (plainPattern.test(text)) return Buffer.from(text, 'latin1').toString('latin1')
   return isNoteText(text) ? text : undefined
 }
 
-/** ASCII without control characters but newlines. */
+/** Printable ASCII and newlines. */
 const plainPattern = /^[\n\x20-\x7e]*$/
 
 function isNoteText(text: string): boolean {
@@ -145,14 +152,14 @@ function parseSignatureLine(line: string): NoteSignature | undefined {
   return { name, keyId: readKeyId(bytes), signature: bytes.subarray(4) }
 }
 
-/** Names that were found good: the same few sign most notes. */
+/** Cache of validated key names. The same few keys sign most notes. */
 const knownNames = new Set<string>()
 const knownNamesMax = 4_096
 
 function learnName(name: string): boolean {
   if (!isKeyName(name)) return false
   if (knownNames.size >= knownNamesMax) knownNames.clear()
-  // A copy: a piece of a note would keep the whole note in memory.
+  // Copy the name, because a substring would keep the entire note in memory.
   knownNames.add(Buffer.from(name).toString())
   return true
 }

@@ -1,5 +1,5 @@
-// The result of a decision: a value or a refusal. A refusal is a value of a closed union, with a
-// `reason` and the facts that the other side needs to mend its input.
+// The result of a decision: a value or a refusal. A refusal is a member of a closed union, with a
+// `reason` and the details that the caller needs to correct its input.
 
 export type Outcome<Value, Refusal> =
   | { readonly ok: true; readonly value: Value }

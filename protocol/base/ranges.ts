@@ -1,13 +1,13 @@
 // Sets of task numbers as sorted, disjoint, inclusive ranges: `1-16,20,30-31`. A job of 100,000
-// tasks is one short string here. Arrays are treated as immutable; every function returns canonical
-// ranges.
+// tasks needs only a short string. Arrays are treated as immutable; every function returns
+// canonical ranges.
 
 /** Inclusive `[first, last]` pairs, ascending, with a gap of at least one between them. */
 export type Ranges = readonly (readonly [number, number])[]
 
 export const emptyRanges: Ranges = []
 
-/** Canonical text only: `formatRanges(parseRanges(text)) === text`, else undefined. */
+/** Parses canonical text, where `formatRanges(parseRanges(text)) === text`; otherwise undefined. */
 export function parseRanges(text: string, bounds: { readonly last: number }): Ranges | undefined {
   if (text === '') return emptyRanges
   const ranges: [number, number][] = []
@@ -49,7 +49,7 @@ export function* rangesValues(ranges: Ranges): Iterable<number> {
   for (const [a, b] of ranges) for (let value = a; value <= b; value++) yield value
 }
 
-/** The union of two sets. */
+/** Returns the union of two sets. */
 export function addRanges(left: Ranges, right: Ranges): Ranges {
   const sorted = [...left, ...right].sort((x, y) => x[0] - y[0])
   const merged: [number, number][] = []
@@ -61,7 +61,7 @@ export function addRanges(left: Ranges, right: Ranges): Ranges {
   return merged
 }
 
-/** What is in `left` and not in `right`. */
+/** Returns the members of `left` that are not in `right`. */
 export function subtractRanges(left: Ranges, right: Ranges): Ranges {
   const rest: [number, number][] = []
   let next = 0
@@ -78,25 +78,25 @@ export function subtractRanges(left: Ranges, right: Ranges): Ranges {
   return rest
 }
 
-/** What is in both. */
+/** Returns the intersection of two sets. */
 export function commonRanges(left: Ranges, right: Ranges): Ranges {
   return subtractRanges(left, subtractRanges(left, right))
 }
 
-/** The `count` smallest members, and the rest. */
+/** Splits a set into its `count` smallest members and the rest. */
 export function takeRanges(ranges: Ranges, count: number): { taken: Ranges; rest: Ranges } {
   const taken: [number, number][] = []
-  let wanted = count
+  let remaining = count
   for (const [a, b] of ranges) {
-    if (wanted <= 0) break
-    const last = Math.min(b, a + wanted - 1)
+    if (remaining <= 0) break
+    const last = Math.min(b, a + remaining - 1)
     taken.push([a, last])
-    wanted -= last - a + 1
+    remaining -= last - a + 1
   }
   return { taken, rest: subtractRanges(ranges, taken) }
 }
 
-/** The set of the given numbers (any order, repeats allowed). */
+/** Builds a set from numbers in any order; duplicates are allowed. */
 export function rangesOf(values: Iterable<number>): Ranges {
   return addRanges(
     [...values].map((value) => [value, value] as const),

@@ -1,24 +1,25 @@
-// Encodes records for our own store: JSON with bigints and bytes. Not canonical, never signed.
+// Encodes records for the local store as JSON with bigints and bytes. The encoding is not canonical
+// and is never signed.
 //
-// Invariants: `unpack(pack(value))` equals `value`. A bigint travels as {"$n":"-12"}, bytes as
-// {"$b":"<base64>"}; an object's own key that starts with `$` gets a second one. Undefined, Map,
-// Set, other classes, NaN and infinities are refused: they would come back as something else.
+// Invariants: `unpack(pack(value))` equals `value`. A bigint is encoded as {"$n":"-12"}, bytes as
+// {"$b":"<base64>"}; an object key that starts with `$` is escaped with a second `$`. Undefined,
+// Map, Set, other classes, NaN and infinities are rejected, because they would not round-trip.
 
 import { assert } from './assert.ts'
 import { fromBase64, toBase64 } from './crypto.ts'
 
-/** Takes null, booleans, finite numbers, texts, bigints, bytes, lists and plain objects of them. */
+/** Encodes null, booleans, finite numbers, strings, bigints, bytes, arrays and plain objects. */
 export function pack(value: unknown): string {
   return JSON.stringify(tagged(value, 0))
 }
 
-/** What `pack` was given. Throws on a text that `pack` cannot have written: a damaged store. */
+/** Decodes the output of `pack`. Throws on other text, which indicates a corrupt store. */
 export function unpack(text: string): unknown {
   const value: unknown = JSON.parse(text)
   return text.includes('"$') ? untagged(value) : value
 }
 
-/** Records nest a few levels; a cycle would nest for ever. */
+/** Detects cycles; real records nest only a few levels. */
 const depthMax = 64
 
 function tagged(value: unknown, depth: number): unknown {
@@ -27,7 +28,10 @@ function tagged(value: unknown, depth: number): unknown {
     case 'boolean':
       return value
     case 'number':
-      assert(Number.isFinite(value) && !Object.is(value, -0), `a number JSON can hold: ${value}`)
+      assert(
+        Number.isFinite(value) && !Object.is(value, -0),
+        `cannot store the number ${value} as JSON`,
+      )
       return value
     case 'bigint':
       return { $n: value.toString() }
@@ -40,14 +44,14 @@ function tagged(value: unknown, depth: number): unknown {
 }
 
 function taggedObject(value: object, depth: number): unknown {
-  assert(depth < depthMax, `records nest at most ${depthMax} deep`)
+  assert(depth < depthMax, `records must not nest more than ${depthMax} levels`)
   if (value instanceof Uint8Array) return { $b: toBase64(value) }
   if (Array.isArray(value)) return Array.from(value, (item) => tagged(item, depth + 1))
   const prototype: unknown = Object.getPrototypeOf(value)
-  assert(prototype === Object.prototype || prototype === null, 'only plain objects are stored')
+  assert(prototype === Object.prototype || prototype === null, 'only plain objects can be stored')
   const copy: Record<string, unknown> = {}
   for (const [key, member] of Object.entries(value)) {
-    assert(key !== '__proto__', 'a record has no key __proto__')
+    assert(key !== '__proto__', 'a record must not have the key __proto__')
     copy[key.startsWith('$') ? `$${key}` : key] = tagged(member, depth + 1)
   }
   return copy
@@ -61,12 +65,12 @@ function untagged(value: unknown): unknown {
   if (members.length === 1 && only === '$n') return BigInt(String(content))
   if (members.length === 1 && only === '$b') {
     const bytes = fromBase64(String(content))
-    assert(bytes, 'stored bytes are base64')
+    assert(bytes, 'stored bytes must be base64')
     return bytes
   }
   const copy: Record<string, unknown> = {}
   for (const [key, member] of members) {
-    assert(!key.startsWith('$') || key.startsWith('$$'), `a stored key is escaped: ${key}`)
+    assert(!key.startsWith('$') || key.startsWith('$$'), `stored key is not escaped: ${key}`)
     copy[key.startsWith('$') ? key.slice(1) : key] = untagged(member)
   }
   return copy

@@ -1,9 +1,9 @@
-// Strict decoding: a shape turns an untrusted value into a type that cannot be wrong, or names the
-// place where it is not what was expected.
+// Strict schema validation: a `Shape` decodes an untrusted value into a typed one, or reports the
+// path of the first mismatch.
 //
-// Invariants: every key is known (but in open records) and every known key is there (unless
-// optional); every text, number and list has a bound; the result shares no object with the input.
-// `unshape` is the way back: for each shape, decoding `unshape(value)` gives `value` again.
+// Invariants: unknown keys are rejected (except in open records), and all keys are required unless
+// optional. Every string, number and list has a limit. The result shares no object with the input.
+// `unshape` is the inverse: for each schema, decoding `unshape(value)` yields `value`.
 
 import { exceedsBytes, malformed, type Malformed, type Value } from './encoding.ts'
 import {
@@ -23,16 +23,18 @@ import { ok, type Outcome } from './outcome.ts'
 import { parseAmount, type Microcredits } from './units.ts'
 
 export interface Shape<T> {
-  /** The value as a T; throws what `shaped` alone catches. `path` is the place in the document. */
+  /**
+   * Decodes the value, or throws an error for `shaped` to catch. `path` locates it in the document.
+   */
   readonly decode: (value: unknown, path: string) => T
-  /** What it takes, in words: the reference of the formats has them. */
+  /** Description of the accepted values, for the format reference. */
   readonly takes?: string
 }
 
-/** What a shape decodes to. */
+/** The type that a schema decodes to. */
 export type Shaped<S> = S extends Shape<infer T> ? T : never
 
-/** A member of a record that may be absent. */
+/** An optional field of a record. */
 export interface Optional<T> {
   readonly optional: Shape<T>
 }
@@ -51,7 +53,7 @@ type FieldsShaped<F extends Fields> = Flat<
 
 export interface RecordShape<T> extends Shape<T> {
   readonly fields: Fields
-  /** Keys that are not known are passed over. */
+  /** Whether unknown keys are ignored. */
   readonly isOpen: boolean
 }
 
@@ -60,11 +62,13 @@ export interface ListShape<T> extends Shape<readonly T[]> {
 }
 
 export interface UnionShape<T> extends Shape<T> {
-  /** By what the tag says. */
+  /** The variants by tag value. */
   readonly variants: Variants
 }
 
-/** Decodes at the edge: the value, or a refusal with the place and what was expected there. */
+/**
+ * Validates external input. Returns the value, or a refusal with the path and the expected type.
+ */
 export function shaped<T>(shape: Shape<T>, value: unknown): Outcome<T, Malformed> {
   try {
     return ok(shape.decode(value, ''))
@@ -74,7 +78,10 @@ export function shaped<T>(shape: Shape<T>, value: unknown): Outcome<T, Malformed
   }
 }
 
-/** The canonical value of decoded data: bigints as decimal strings, undefined members left out. */
+/**
+ * Converts decoded data to a canonical value: bigints become decimal strings, and undefined fields
+ * are omitted.
+ */
 export function unshape(value: unknown): Value {
   if (typeof value === 'bigint') return value.toString()
   if (Array.isArray(value)) return value.map(unshape)
@@ -87,21 +94,22 @@ export function unshape(value: unknown): Value {
 }
 
 /**
- * Well-formed Unicode of at most `bytesMax` UTF-8 bytes (limits.jsonStringBytes unless told),
- * matching `pattern` if given. JSON that is not canonical can name half a surrogate pair.
+ * A well-formed Unicode string of at most `bytesMax` UTF-8 bytes (default: limits.jsonStringBytes)
+ * that matches `pattern`, if given. Non-canonical JSON can contain unpaired surrogates.
  */
 export function text(
   options: { readonly bytesMax?: number; readonly pattern?: RegExp } = {},
 ): Shape<string> {
   const { bytesMax = limits.jsonStringBytes, pattern } = options
   return {
-    takes: `a text of at most ${bytesMax} bytes${pattern ? `, \`${pattern.source}\`` : ''}`,
+    takes: `a string of at most ${bytesMax} bytes${pattern ? `, \`${pattern.source}\`` : ''}`,
     decode(value, path) {
-      if (typeof value !== 'string') throw mismatch(path, 'a text', value)
+      if (typeof value !== 'string') throw mismatch(path, 'a string', value)
       if (exceedsBytes(value, bytesMax)) {
         throw mismatch(path, `at most ${bytesMax} bytes`, `${Buffer.byteLength(value)} bytes`)
       }
-      if (!value.isWellFormed()) throw mismatch(path, 'whole characters', 'half a surrogate pair')
+      if (!value.isWellFormed())
+        throw mismatch(path, 'well-formed Unicode', 'an unpaired surrogate')
       if (pattern && value.search(pattern) < 0) throw mismatch(path, `${pattern}`, value)
       return value
     },
@@ -113,8 +121,8 @@ export function integer(bounds: { readonly min: number; readonly max: number }):
   return {
     takes: `${min} to ${max}`,
     decode(value, path) {
-      const isWhole = Number.isSafeInteger(value) && !Object.is(value, -0)
-      if (isWhole && (value as number) >= min && (value as number) <= max) return value as number
+      const isInteger = Number.isSafeInteger(value) && !Object.is(value, -0)
+      if (isInteger && (value as number) >= min && (value as number) <= max) return value as number
       throw mismatch(path, `an integer from ${min} to ${max}`, value)
     },
   }
@@ -146,16 +154,17 @@ export function oneOf<const T extends string>(...values: readonly T[]): Shape<T>
   )
 }
 
-/** A list of words; those of a later version are passed over. */
+/** A list of enum values. Unknown values, which a later version may add, are ignored. */
 export function knownOf<const T extends string>(
   values: readonly T[],
-  bound: { readonly max: number },
+  limit: { readonly max: number },
 ): Shape<readonly T[]> {
   const known: ReadonlySet<string> = new Set(values)
-  const words = list(text({ bytesMax: 64 }), bound)
+  const strings = list(text({ bytesMax: 64 }), limit)
   return {
-    takes: `a list of at most ${bound.max}: ${values.join(', ')}; other words are passed over`,
-    decode: (value, path) => words.decode(value, path).filter((word): word is T => known.has(word)),
+    takes: `a list of at most ${limit.max}: ${values.join(', ')}; other values are ignored`,
+    decode: (value, path) =>
+      strings.decode(value, path).filter((word): word is T => known.has(word)),
   }
 }
 
@@ -171,9 +180,9 @@ export function literal<const T extends string | number>(expected: T): Shape<T> 
 
 export function list<T>(
   shape: Shape<T>,
-  bound: { readonly max: number; readonly min?: number },
+  limit: { readonly max: number; readonly min?: number },
 ): ListShape<T> {
-  const { max, min = 0 } = bound
+  const { max, min = 0 } = limit
   return {
     item: shape,
     takes: `a list of ${min === 0 ? 'at most' : `${min} to`} ${max}: ${shape.takes ?? 'records'}`,
@@ -188,7 +197,7 @@ export function list<T>(
   }
 }
 
-/** Inside `record`: the key may be absent, and is then absent from the result. */
+/** Marks a field of a `record` as optional. An absent key is also absent from the result. */
 export function optional<T>(shape: Shape<T>): Optional<T> {
   return { optional: shape }
 }
@@ -197,12 +206,12 @@ export function record<const F extends Fields>(fields: F): RecordShape<FieldsSha
   return recordShape(fields, false)
 }
 
-/** A later version may say more: keys that are not known are passed over. */
+/** A record that ignores unknown keys, so that a later version can add fields. */
 export function openRecord<const F extends Fields>(fields: F): RecordShape<FieldsShaped<F>> {
   return recordShape(fields, true)
 }
 
-/** The same, open. */
+/** Returns a copy of a record schema that ignores unknown keys. */
 export function opened<T>({ fields }: RecordShape<T>): RecordShape<T> {
   return recordShape(fields, true) as RecordShape<unknown> as RecordShape<T>
 }
@@ -242,7 +251,7 @@ type UnionShaped<Tag extends string, V extends Variants> = {
   [K in keyof V & string]: Flat<{ readonly [T in Tag]: K } & Shaped<V[K]>>
 }[keyof V & string]
 
-/** A record whose member `tag` says which one; the variants need not list the tag themselves. */
+/** A tagged union of records. The variants need not declare the `tag` field. */
 export function union<const Tag extends string, const V extends Variants>(
   tag: Tag,
   variants: V,
@@ -272,24 +281,28 @@ function isShapeError(error: unknown): error is ShapeError {
   return error instanceof Error && 'code' in error && error.code === 'ERR_SHAPE'
 }
 
-function mismatch(path: string, expected: string, came: unknown): ShapeError {
-  const message = `${path === '' ? 'document' : path}: expected ${expected}, got ${described(came)}`
+function mismatch(path: string, expected: string, actual: unknown): ShapeError {
+  return shapeError(path, `expected ${expected}, got ${describeValue(actual)}`)
+}
+
+function shapeError(path: string, problem: string): ShapeError {
+  const message = `${path === '' ? 'document' : path}: ${problem}`
   return Object.assign(new Error(message), { code: 'ERR_SHAPE' as const })
 }
 
 function unknownKey(path: string, keys: readonly string[], fields: Fields): ShapeError {
   const key = keys.find((candidate) => !Object.hasOwn(fields, candidate)) ?? ''
-  return mismatch(join(path, key.slice(0, 64).toWellFormed()), 'no such key', 'one')
+  return shapeError(join(path, key.slice(0, 64).toWellFormed()), 'unknown key')
 }
 
-function described(came: unknown): string {
-  // Cut text may end in half a pair, and what came may hold one: neither could be sent back.
-  if (typeof came === 'string') {
-    return came.length > 64 ? `${came.slice(0, 64).toWellFormed()}…` : came.toWellFormed()
+function describeValue(actual: unknown): string {
+  // Truncation or the input itself may leave an unpaired surrogate, which cannot be encoded.
+  if (typeof actual === 'string') {
+    return actual.length > 64 ? `${actual.slice(0, 64).toWellFormed()}…` : actual.toWellFormed()
   }
-  if (typeof came === 'number') return String(came)
-  if (Array.isArray(came)) return 'a list'
-  return typeof came === 'object' && came !== null ? 'a record' : String(came)
+  if (typeof actual === 'number') return String(actual)
+  if (Array.isArray(actual)) return 'a list'
+  return typeof actual === 'object' && actual !== null ? 'a record' : String(actual)
 }
 
 function join(path: string, key: string): string {

@@ -1,16 +1,15 @@
-// Words of commands in messages, so that a command can be pasted into a shell.
+// Quotes shell arguments, so that a command in a message can be pasted into a shell.
 
 /**
- * The word as a shell reads it back. It has backslashes and no quotes, because messages put whole
- * commands into quotes.
+ * Escapes a shell word. Prefers backslashes, because messages enclose entire commands in quotes.
  */
 export function shellWord(word: string): string {
   if (word === '' || word.includes('\n')) return `'${word.replaceAll("'", "'\\''")}'`
   return word.replaceAll(/[^\p{L}\p{N}_./:@%+=,-]/gu, '\\$&')
 }
 
-/** The same, in single quotes where it needs them: for commands that stand alone, to be copied. */
+/** Single-quotes a shell word if necessary, for commands that are displayed on their own. */
 export function quotedWord(word: string): string {
-  // Some shells look for a program behind `=`.
+  // Some shells expand a leading `=` to the path of a program.
   return /^(?!=)[\p{L}\p{N}_./:@%+=,-]+$/u.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`
 }

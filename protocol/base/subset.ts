@@ -1,15 +1,15 @@
-// Keeps the keys of a table whose records have some property, such as the jobs that are open: so
-// that nobody looks through all records for a few.
+// Indexes the keys of a table whose records satisfy a predicate, such as open jobs, to avoid full
+// scans.
 //
-// Invariants: a set is made when it is first asked for; whatever changes a table says so by
-// `noteMember`. `has` depends on the record alone, and is the same function at every call.
+// Invariants: an index is built on first use, and every change to the table is reported through
+// `noteMember`. `has` depends only on the record, and every call passes the same function object.
 
 type Records = ReadonlyMap<string, unknown>
 type Has = (record: never) => boolean
 
 const subsets = new WeakMap<Records, Map<Has, Set<string>>>()
 
-/** Called after a record was put or, with undefined, removed. */
+/** Must be called after a record is written; undefined means that it was removed. */
 export function noteMember(records: Records, key: string, record: unknown): void {
   for (const [has, keys] of subsets.get(records) ?? []) {
     if (record !== undefined && has(record as never)) keys.add(key)

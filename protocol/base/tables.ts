@@ -1,8 +1,8 @@
-// Holds all state as keyed records in named tables. A step reads through a `View`. Its writes are
-// collected in a `Draft`, and applied and stored only when the whole step has succeeded.
+// Stores all state as keyed records in named tables. A step reads through a `View`. Its writes are
+// collected in a `Draft`, and are applied and persisted only if the entire step succeeds.
 //
-// Invariants: values are treated as immutable (a change is a new value under the same key); a cold
-// table is written but never kept in memory, so nothing in the core may read it.
+// Invariants: values are immutable (an update writes a new value under the same key). A cold table
+// is persisted but never cached in memory, so the core must not read it.
 
 import { itself, keysUpTo, noteChange } from './earliest.ts'
 import { noteMember, subset } from './subset.ts'
@@ -12,11 +12,11 @@ export interface View<T> {
   get<K extends keyof T & string>(table: K, key: string): T[K] | undefined
   put<K extends keyof T & string>(table: K, key: string, value: T[K]): void
   remove<K extends keyof T & string>(table: K, key: string): void
-  /** Records in no promised order; sort before the order can matter. */
+  /** Returns the records in unspecified order; sort them if the order matters. */
   entries<K extends keyof T & string>(table: K): Iterable<readonly [string, T[K]]>
 }
 
-/** One record to store: `value` undefined means remove. */
+/** A pending write. An undefined `value` deletes the record. */
 export interface Write {
   readonly table: string
   readonly key: string
@@ -28,23 +28,23 @@ export type Tables = Map<string, Map<string, unknown>>
 
 export interface Draft<T> extends View<T> {
   /**
-   * Keys and numbers of the records up to `most`, without a look at the others; see earliest.ts.
-   * `numberOf` is for records that are no numbers.
+   * Returns the keys and numbers of the records up to `max`, without a full scan; see earliest.ts.
+   * `numberOf` is required if the records are not numbers.
    */
   upTo<K extends keyof T & string>(
     table: K,
-    most: number,
+    max: number,
     numberOf?: (record: T[K]) => number,
   ): [string, number][]
-  /** The records for which `has` holds, without a look at the others; see subset.ts. */
+  /** Returns the records that satisfy `has`, without a full scan; see subset.ts. */
   those<K extends keyof T & string>(table: K, has: (record: T[K]) => boolean): T[K][]
-  /** How many there are of those. */
+  /** Counts the records that satisfy `has`. */
   howMany<K extends keyof T & string>(table: K, has: (record: T[K]) => boolean): number
-  /** What this draft would change, table by table, each key once, in order of first writing. */
+  /** Returns the pending changes, table by table, each key once, in order of first write. */
   writes(): Write[]
 }
 
-/** An overlay over `tables`: reads see the draft's own writes, `tables` stays untouched. */
+/** Creates an overlay over `tables`. Reads see the draft's writes; `tables` is not modified. */
 export function draft<T>(tables: Tables): Draft<T> {
   const changed = new Map<string, Map<string, unknown>>()
   const overlay = (table: string): Map<string, unknown> => {
@@ -74,16 +74,16 @@ export function draft<T>(tables: Tables): Draft<T> {
       overlay(table).set(key, undefined)
     },
     entries: entries as never,
-    upTo(table, most, numberOf = itself as never) {
+    upTo(table, max, numberOf = itself as never) {
       const records = tables.get(table) ?? new Map<string, unknown>()
       const own = changed.get(table)
       const found: [string, number][] = []
-      for (const key of keysUpTo(records, most, numberOf)) {
+      for (const key of keysUpTo(records, max, numberOf)) {
         if (!own?.has(key)) found.push([key, numberOf(records.get(key) as never)])
       }
       for (const [key, record] of own ?? []) {
         const value = record === undefined ? Infinity : numberOf(record as never)
-        if (value <= most) found.push([key, value])
+        if (value <= max) found.push([key, value])
       }
       return found
     },
@@ -120,7 +120,7 @@ interface Pending {
   readonly write: () => void
 }
 
-/** Several writes or none: they stay in the overlay until `keep`. */
+/** Creates an overlay for atomic writes, which reach `view` only when the caller commits them. */
 export function tentative<T>(view: View<T>): { readonly view: View<T>; readonly keep: () => void } {
   const written = new Map<string, Map<string, Pending>>()
   const own = (table: string): Map<string, Pending> => {
@@ -154,7 +154,7 @@ export function tentative<T>(view: View<T>): { readonly view: View<T>; readonly 
   }
 }
 
-/** Applies `writes` to `tables` in place; records of `cold` tables are left out. */
+/** Applies `writes` to `tables` in place, skipping `cold` tables. */
 export function applyWrites(
   tables: Tables,
   writes: readonly Write[],

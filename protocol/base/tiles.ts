@@ -1,11 +1,11 @@
-// A log as static files, as C2SP tlog-tiles lays it out: hash tiles of 256 nodes each and bundles
-// of entries.
+// Lays out a log as static files according to C2SP tlog-tiles: hash tiles of 256 nodes each, and
+// entry bundles.
 //
 //     tile/<level>/<index>[.p/<width>]   the nodes (8·level, 256·index …), 32 bytes each
 //     tile/entries/<index>[.p/<width>]   the entries 256·index …, each after its two-byte length
 //
-// Invariants: an index is written in groups of three digits, all but the last behind an x
-// (x001/x234/067); a path has one spelling, and only that one is parsed; a full tile never changes.
+// Invariants: an index is written in groups of three digits, all but the last prefixed with x
+// (x001/x234/067). Only canonical paths are parsed. A full tile never changes.
 
 import { assert } from './assert.ts'
 import { malformed, type Malformed } from './encoding.ts'
@@ -15,11 +15,11 @@ import { ok, type Outcome } from './outcome.ts'
 export const tileWidth = 256
 const hashBytes = 32
 const entryBytesMax = 0xffff
-/** 256^6 leaves are 2^48: what safe integers can count needs no level above this. */
+/** 256^6 leaves are 2^48, so no tree with a safe-integer size needs a higher level. */
 const levelMax = 6
 
 export interface Tile {
-  /** A level of hash tiles, counted from 0; or the entries themselves. */
+  /** Level of a hash tile, starting at 0, or 'entries' for an entry bundle. */
   readonly level: number | 'entries'
   readonly index: number
   /** 1-256; below 256 the tile is partial. */
@@ -27,7 +27,7 @@ export interface Tile {
 }
 
 export function tilePath(tile: Tile): string {
-  assert(isTile(tile), `a tile that can be: ${tile.level} ${tile.index} ${tile.width}`)
+  assert(isTile(tile), `invalid tile: ${tile.level} ${tile.index} ${tile.width}`)
   let path = String(tile.index % 1_000).padStart(3, '0')
   for (let rest = thousands(tile.index); rest > 0; rest = thousands(rest)) {
     path = `x${String(rest % 1_000).padStart(3, '0')}/${path}`
@@ -36,7 +36,7 @@ export function tilePath(tile: Tile): string {
   return `tile/${tile.level}/${path}${partial}`
 }
 
-/** Undefined for anything but the one spelling of a tile. */
+/** Returns undefined unless `path` is the canonical path of a tile. */
 export function parseTilePath(path: string): Tile | undefined {
   const match = pathPattern.exec(path)
   if (!match) return undefined
@@ -51,12 +51,12 @@ export function parseTilePath(path: string): Tile | undefined {
 const pathPattern = /^tile\/([0-9]|entries)\/((?:x[0-9]{3}\/){0,5}[0-9]{3})(?:\.p\/([0-9]{1,3}))?$/
 
 /**
- * The hash tiles and entry bundles that a tree of `size` has and the tree of `from` entries had
- * not: what a log writes when it has grown. `from` 0 gives all of them.
+ * Returns the hash tiles and entry bundles to write when a log grows from `from` to `size` entries.
+ * With `from` 0, returns all of them.
  */
 export function tilesFor(growth: { readonly from: number; readonly size: number }): Tile[] {
   const { from, size } = growth
-  assert(Number.isSafeInteger(size) && from >= 0 && from <= size, 'a log only grows')
+  assert(Number.isSafeInteger(size) && from >= 0 && from <= size, 'a log cannot shrink')
   const tiles: Tile[] = []
   const addLevel = (level: number | 'entries', before: number, now: number) => {
     if (before === now) return
@@ -75,9 +75,9 @@ export function tilesFor(growth: { readonly from: number; readonly size: number 
   return tiles
 }
 
-/** The bytes of a hash tile, from a stored tree. */
+/** Encodes a hash tile from a stored tree. */
 export function encodeTile(tile: Tile, nodeAt: NodeAt): Uint8Array {
-  assert(isTile(tile) && tile.level !== 'entries', 'a hash tile')
+  assert(isTile(tile) && tile.level !== 'entries', 'expected a hash tile')
   const bytes = new Uint8Array(tile.width * hashBytes)
   for (let at = 0; at < tile.width; at++) {
     bytes.set(nodeAt(tile.level * 8, tile.index * tileWidth + at), at * hashBytes)
@@ -85,7 +85,7 @@ export function encodeTile(tile: Tile, nodeAt: NodeAt): Uint8Array {
   return bytes
 }
 
-/** The hashes in a tile of `width`; anything but width × 32 bytes is refused. */
+/** Decodes the hashes of a tile, which must be exactly width × 32 bytes. */
 export function decodeTile(bytes: Uint8Array, width: number): Outcome<Uint8Array[], Malformed> {
   if (bytes.length !== width * hashBytes) {
     return malformed(`expected ${width * hashBytes} bytes in the tile, got ${bytes.length}`)
@@ -97,12 +97,12 @@ export function decodeTile(bytes: Uint8Array, width: number): Outcome<Uint8Array
   return ok(hashes)
 }
 
-/** A bundle of 1-256 entries of at most 65,535 bytes each. */
+/** Encodes a bundle of 1-256 entries of at most 65,535 bytes each. */
 export function encodeBundle(entries: readonly Uint8Array[]): Uint8Array {
-  assert(entries.length >= 1 && entries.length <= tileWidth, 'a bundle has 1-256 entries')
+  assert(entries.length >= 1 && entries.length <= tileWidth, 'a bundle must have 1-256 entries')
   let size = 0
   for (const entry of entries) {
-    assert(entry.length <= entryBytesMax, `an entry has at most ${entryBytesMax} bytes`)
+    assert(entry.length <= entryBytesMax, `an entry must not exceed ${entryBytesMax} bytes`)
     size += 2 + entry.length
   }
   const bytes = new Uint8Array(size)
@@ -116,16 +116,16 @@ export function encodeBundle(entries: readonly Uint8Array[]): Uint8Array {
   return bytes
 }
 
-/** The entries of a bundle of `width`; more or fewer than that, or a rest, is refused. */
+/** Decodes a bundle, which must contain exactly `width` entries and no trailing bytes. */
 export function decodeBundle(bytes: Uint8Array, width: number): Outcome<Uint8Array[], Malformed> {
   const lengths = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   const entries: Uint8Array[] = []
   let at = 0
   while (at < bytes.length) {
     if (entries.length === width) return malformed(`more than ${width} entries in the bundle`)
-    if (at + 2 > bytes.length) return malformed('the bundle ends inside a length')
+    if (at + 2 > bytes.length) return malformed('the bundle is truncated in a length prefix')
     const end = at + 2 + lengths.getUint16(at)
-    if (end > bytes.length) return malformed('the bundle ends inside an entry')
+    if (end > bytes.length) return malformed('the bundle is truncated in an entry')
     entries.push(bytes.subarray(at + 2, end))
     at = end
   }

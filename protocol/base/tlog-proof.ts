@@ -1,14 +1,14 @@
-// A receipt (C2SP tlog-proof): proof that an entry is in a log, to be checked offline by whoever
-// has the entry and the log's key.
+// Formats, parses and verifies receipts (C2SP tlog-proof). A receipt proves that an entry is in a
+// log, and can be verified offline with the entry and the log's key.
 //
 //     c2sp.org/tlog-proof@v1
 //     index <decimal>
-//     <hash, base64>          from the leaf's sibling upwards; as many as there are
+//     <hash, base64>          one per line, from the leaf's sibling upward
 //
 //     <a checkpoint of the log, with its signatures>
 //
-// Invariants: one text for one proof, and only that text is parsed. The optional line `extra` of
-// C2SP is refused: nothing here needs it, and no signature covers it.
+// Invariants: each proof has exactly one encoding, and the parser accepts no other. The optional
+// C2SP line `extra` is rejected: it is unused here, and no signature covers it.
 
 import { assert } from './assert.ts'
 import { parseCheckpoint, type Checkpoint } from './checkpoint.ts'
@@ -26,7 +26,7 @@ import {
 import { ok, refuse, type Outcome } from './outcome.ts'
 
 export interface TlogProof {
-  /** Of the entry, from 0. */
+  /** Zero-based index of the entry. */
   readonly index: number
   /** The inclusion proof of RFC 6962, 32 bytes each. */
   readonly hashes: readonly Uint8Array[]
@@ -34,25 +34,25 @@ export interface TlogProof {
   readonly note: OpenNote
 }
 
-/** Why a proof convinces nobody, in the order of the checks. */
+/** Reasons for rejecting a proof, in the order of the checks. */
 export type ProofRefusal =
   | Malformed
   /** The checkpoint names another log. */
   | { readonly reason: 'other_log'; readonly detail: string }
   | { readonly reason: 'bad_signature'; readonly detail: string }
-  /** The entry is not at that place of the tree. */
+  /** The entry is not at that index of the tree. */
   | { readonly reason: 'not_included'; readonly detail: string }
 
 export interface ProvenInclusion {
   readonly index: number
   readonly checkpoint: Checkpoint
-  /** For the cosignatures: the log's own signature holds. */
+  /** The note, for checking cosignatures. The log's signature is already verified. */
   readonly note: OpenNote
 }
 
-/** Of a proof between sites: 53 hashes and a checkpoint with sixteen signatures are less. */
+/** Limit for a proof between sites; enough for 53 hashes and a checkpoint with 16 signatures. */
 export const tlogProofBytesMax = 16 * 1024
-/** For a proof in a file: witnesses from outside may have signed its checkpoint, too. */
+/** Limits for a proof in a file, whose checkpoint external witnesses may also have signed. */
 export const proofFileBounds = {
   bytesMax: tlogProofBytesMax + headBounds.bytesMax,
   signaturesMax: headBounds.signaturesMax,
@@ -62,9 +62,12 @@ const header = 'c2sp.org/tlog-proof@v1'
 const hashesMax = 53
 
 export function formatTlogProof({ index, hashes, note }: TlogProof): string {
-  assert(Number.isSafeInteger(index) && index >= 0, 'an index is a safe integer')
-  assert(hashes.length <= hashesMax && hashes.every((one) => one.length === 32), 'hashes of a path')
-  assert(parseCheckpoint(note.text).ok, 'a receipt holds a checkpoint')
+  assert(Number.isSafeInteger(index) && index >= 0, 'an index must be a safe integer')
+  assert(
+    hashes.length <= hashesMax && hashes.every((one) => one.length === 32),
+    'invalid inclusion path',
+  )
+  assert(parseCheckpoint(note.text).ok, 'a receipt must contain a checkpoint')
   const lines = [header, `index ${index}`, ...hashes.map(toBase64), '']
   return `${lines.join('\n')}\n${formatNote(note)}`
 }
@@ -98,7 +101,7 @@ export function parseTlogProof(
   return checkpoint.ok ? ok({ index, hashes, note: note.value }) : checkpoint
 }
 
-/** Whether `leaf` is an entry of the log whose key and origin `log` has. */
+/** Verifies that `leaf` is an entry of the log with the key and origin in `log`. */
 export function verifyTlogProof(
   proof: TlogProof,
   claim: { readonly leaf: Uint8Array; readonly log: Verifier },
@@ -116,7 +119,7 @@ export function verifyTlogProof(
   }
   const claimed = { leafHash: leafHash(leaf), index, size, root: rootHash, proof: hashes }
   if (!verifyInclusion(claimed)) {
-    const detail = `the entry is not number ${index} of the ${size} that the head commits to`
+    const detail = `the entry is not at index ${index} of the ${size} entries that the head commits to`
     return refuse({ reason: 'not_included', detail })
   }
   return ok({ index, checkpoint: checkpoint.value, note })

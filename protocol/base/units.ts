@@ -1,38 +1,39 @@
-// Quantities with their units: money as branded bigint microcredits, everything else as safe
-// integers. Division happens only in functions that name their rounding and who gains by it.
+// Quantities and their units: money as branded bigint microcredits, everything else as safe
+// integers. Division occurs only in functions that document their rounding and whom it favors.
 
 import { assert } from './assert.ts'
 
 declare const brand: unique symbol
-/** A millionth of a credit. Never negative unless a name says "net". */
+/** A millionth of a credit. Never negative unless its name includes "net". */
 export type Microcredits = bigint & { readonly [brand]: 'Microcredits' }
 
 export const microcreditsPerCredit = 1_000_000n
-/** Amounts that travel are below 2^63. */
+/** Amounts on the wire are below 2^63. */
 export const microcreditsMax = (1n << 63n) - 1n
 export const zeroMicrocredits = 0n as Microcredits
 
 export function microcredits(value: bigint): Microcredits {
-  assert(value >= -microcreditsMax && value <= microcreditsMax, 'microcredits within 2^63')
+  assert(
+    value >= -microcreditsMax && value <= microcreditsMax,
+    'amount out of range: expected less than 2^63 microcredits',
+  )
   return value as Microcredits
 }
 
-/**
- * For sums of statements that cross: it stays at the bound of 2^63, in whatever order they came.
- */
+/** Saturates at ±(2^63 - 1). Used for sums of concurrent statements, which arrive in any order. */
 export function clampMicrocredits(value: bigint): Microcredits {
   if (value > microcreditsMax) return microcreditsMax as Microcredits
   return (value < -microcreditsMax ? -microcreditsMax : value) as Microcredits
 }
 
-/** A decimal string of integer microcredits, as it travels; undefined when it is not canonical. */
+/** Parses the wire format, a decimal string of microcredits. Returns undefined unless canonical. */
 export function parseAmount(text: string): Microcredits | undefined {
   if (!/^(0|[1-9][0-9]{0,18})$/.test(text)) return undefined
   const value = BigInt(text)
   return value <= microcreditsMax ? (value as Microcredits) : undefined
 }
 
-/** Credits as a person writes them: `12`, `0.5`, `12.000001 cr`. */
+/** Parses credits from user input: `12`, `0.5`, `12.000001 cr`. */
 export function parseCredits(text: string): Microcredits | undefined {
   const match = /^([0-9]{1,12})(?:\.([0-9]{1,6}))?\s*(?:cr|credits?)?$/.exec(text.trim())
   if (!match) return undefined
@@ -40,7 +41,7 @@ export function parseCredits(text: string): Microcredits | undefined {
   return (whole + BigInt((match[2] ?? '').padEnd(6, '0'))) as Microcredits
 }
 
-/** Credits with all six decimals and no unit, as programs read them. */
+/** Formats credits with six decimals and no unit, for machine-readable output. */
 export function decimalCredits(amount: bigint): string {
   const sign = amount < 0n ? '-' : ''
   const value = amount < 0n ? -amount : amount
@@ -48,12 +49,12 @@ export function decimalCredits(amount: bigint): string {
   return `${sign}${value / microcreditsPerCredit}.${fraction}`
 }
 
-/** Credits as a person reads them: at least two decimals, no more than needed. */
+/** Formats credits for display, with two to six decimals as needed. */
 export function formatCredits(amount: bigint): string {
   return `${decimalCredits(amount).replace(/0{1,4}$/, '')} cr`
 }
 
-/** A factor in thousandths, as a person reads it: at least two decimals, no more than needed. */
+/** Formats a factor in thousandths for display, with two or three decimals as needed. */
 export function formatPermille(permille: number): string {
   const decimals = String(permille % 1_000)
     .padStart(3, '0')
@@ -61,25 +62,30 @@ export function formatPermille(permille: number): string {
   return `${Math.floor(permille / 1_000)}.${decimals}`
 }
 
-/** value × numerator ÷ denominator, rounded down: the payer gains the fraction. */
+/** Returns value × numerator ÷ denominator, rounded down in favor of the payer. */
 export function mulDivDown(value: bigint, numerator: bigint, denominator: bigint): bigint {
-  assert(denominator > 0n && value >= 0n && numerator >= 0n, 'mulDivDown takes no negatives')
+  assert(
+    denominator > 0n && value >= 0n && numerator >= 0n,
+    'mulDivDown requires non-negative operands',
+  )
   return (value * numerator) / denominator
 }
 
 /**
- * value × numerator ÷ denominator, rounded up: for caps and estimates, so that nothing is cut
- * short.
+ * Returns value × numerator ÷ denominator, rounded up so that caps and estimates are sufficient.
  */
 export function mulDivUp(value: bigint, numerator: bigint, denominator: bigint): bigint {
-  assert(denominator > 0n && value >= 0n && numerator >= 0n, 'mulDivUp takes no negatives')
+  assert(
+    denominator > 0n && value >= 0n && numerator >= 0n,
+    'mulDivUp requires non-negative operands',
+  )
   return (value * numerator + denominator - 1n) / denominator
 }
 
-/** Integer division of safe integers, rounded up. */
+/** Divides safe integers, rounding up. */
 export function divUp(value: number, divisor: number): number {
   assert(Number.isSafeInteger(value) && Number.isSafeInteger(divisor) && divisor > 0, 'divUp')
-  // Not value + divisor - 1: that sum may be no safe integer.
+  // Avoid value + divisor - 1, which may exceed the safe integer range.
   return Math.floor((value - 1) / divisor) + 1
 }
 
@@ -93,7 +99,7 @@ const durationSeconds: Readonly<Record<string, number>> = {
   w: 604_800,
 }
 
-/** Seconds from `90s`, `15m`, `1h30m`, `2d`; a bare number is refused (which unit?). */
+/** Parses `90s`, `15m`, `1h30m` or `2d` into seconds. A number without a unit is rejected. */
 export function parseDurationSeconds(text: string): number | undefined {
   const trimmed = text.trim().toLowerCase()
   if (!/^([0-9]{1,9}\s*[a-z]+\s*)+$/.test(trimmed)) return undefined
@@ -139,7 +145,7 @@ const byteUnits: Readonly<Record<string, number>> = {
   t: 2 ** 40,
 }
 
-/** Bytes from `512MiB`, `4GiB`, `2GB` (decimal), `4G` (binary, as schedulers read it). */
+/** Parses `512MiB`, `4GiB`, `2GB` (decimal) or `4G` (binary, as in batch schedulers) into bytes. */
 export function parseBytes(text: string): number | undefined {
   const match = /^([0-9]{1,12})\s*([a-z]+)$/i.exec(text.trim())
   const unit = byteUnits[match?.[2]?.toLowerCase() ?? '']
@@ -151,7 +157,7 @@ export function parseBytes(text: string): number | undefined {
 export function formatBytes(bytes: number): string {
   const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB']
   let [power, tenths] = [0, bytes * 10]
-  // What rounds to 1024 of a unit is 1 of the next.
+  // A value that rounds to 1024 moves to the next unit.
   while (power < units.length - 1 && tenths >= 10_240) {
     power++
     tenths = Math.round((bytes * 10) / 1024 ** power)

@@ -85,8 +85,8 @@ t('passes over what a later version says more, in open records alone', () => {
     other: { at: 1 },
   })
   const faults: readonly (readonly [unknown, RegExp])[] = [
-    [{ ...value, one: { at: 1, more: 2 } }, /^one\.more: expected no such key/],
-    [{ kind: 'strict', new: 1 }, /^new: expected no such key/],
+    [{ ...value, one: { at: 1, more: 2 } }, /^one\.more: unknown key/],
+    [{ kind: 'strict', new: 1 }, /^new: unknown key/],
   ]
   for (const [bad, detail] of faults) {
     const read = shaped(shape, bad)
@@ -99,7 +99,7 @@ t('names the place of the fault and what was expected there', () => {
     [order, 1, 'document: expected a record, got 1'],
     [order, [], 'document: expected a record, got a list'],
     [order, null, 'document: expected a record, got null'],
-    [order, { ...good, extra: 1 }, 'extra: expected no such key, got one'],
+    [order, { ...good, extra: 1 }, 'extra: unknown key'],
     [order, { ...good, site: undefined }, 'site: expected a site name, got undefined'],
     [order, omit('price'), 'price: expected a value, got nothing'],
     [order, { ...good, price: '01' }, 'price: expected an amount'],
@@ -116,7 +116,7 @@ t('names the place of the fault and what was expected there', () => {
     [ended, { exit_code: 1 }, 'kind: expected one of done, lost, got nothing'],
     [ended, { kind: 'toString' }, 'kind: expected one of done, lost, got toString'],
     [ended, { kind: 'done' }, 'exit_code: expected a value, got nothing'],
-    [ended, { kind: 'done', exit_code: 1, why: '' }, 'why: expected no such key'],
+    [ended, { kind: 'done', exit_code: 1, why: '' }, 'why: unknown key'],
     [list(literal(7), { min: 1, max: 2 }), [], 'document: expected at least 1 items'],
     [literal('x'), 'y', 'document: expected "x", got y'],
     [text({ pattern: /^[a-z]+$/ }), 'A', 'expected /^[a-z]+$/, got A'],

@@ -328,7 +328,7 @@ t('[JOB-1] a job has exactly its fields', () => {
     assert.match(detail, `${field}: expected a value, got nothing`)
   }
   const detail = refusedAs(noteWith({ more: 1 }), 'malformed')
-  assert.match(detail, 'more: expected no such key')
+  assert.match(detail, 'more: unknown key')
 })
 
 t('[JOB-1] a job is one encoding, of its kind, with one signature', () => {

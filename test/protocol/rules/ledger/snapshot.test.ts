@@ -216,7 +216,7 @@ t('no other text is read', () => {
       joined(
         lines.map((line) => (line.startsWith('["head"') ? line.replace('{', '{"a":1,') : line)),
       ),
-      /no such key/,
+      /unknown key/,
     ],
     ['a carriage return', text.replace('\n', '\r\n'), /first line/],
   ]
