@@ -1,7 +1,7 @@
-// Finds the first cause among the faults of a log: an entry that was refused is missing for those
-// that refer to it, and an auditor wants the cause, not its consequences. Invariants: only a
-// missing entry that a refusal names counts as its cause. Memory is bounded; after too many entries
-// a consequence may be shown as a fault of its own.
+// Traces audit findings to their root cause. When an entry is rejected, later entries that refer to
+// it fail too, and the auditor needs the first failure. Invariants: a rejected entry counts as a
+// cause only if the later refusal refers to it. Memory is bounded, so after many rejected entries a
+// consequence may be reported as an independent finding.
 
 import { compareBytes } from '../../base/ids.ts'
 import type { LedgerRefusal } from '../ledger/refusal.ts'
@@ -9,11 +9,11 @@ import { everybody, type Statement } from '../ledger/statement.ts'
 import { directionKey, pairKey } from '../ledger/tables.ts'
 
 export interface Causes {
-  /** The entry that caused this fault; undefined when it has no earlier cause. */
+  /** Returns the index of the entry that caused this refusal, or undefined if there is none. */
   causeOf(statement: Statement | undefined, refusal: LedgerRefusal): number | undefined
   /**
-   * Entry `index` was refused, for a fault of its own or because of `cause`. `isItself`: these are
-   * the bytes that its author signed.
+   * Records that entry `index` was rejected, either directly or as a consequence of `cause`.
+   * `isItself` is true if the bytes are those that the author signed.
    */
   missed(
     entry: { readonly sid: string; readonly statement: Statement } | undefined,
@@ -21,7 +21,7 @@ export interface Causes {
   ): void
 }
 
-/** So many names of missing entries are kept; the oldest go first. */
+/** Maximum number of remembered names of rejected entries; the oldest are evicted first. */
 const namesMax = 20_000
 
 export function openCauses(): Causes {
@@ -43,7 +43,7 @@ export function openCauses(): Causes {
         const cause = byName.get(name)
         if (cause !== undefined) return cause
       }
-      // An entry that could not be read may have been any of them.
+      // An unreadable entry could have been any of the missing ones.
       const isAbsence = refusal.reason === 'gap' || refusal.reason === 'unknown_reference'
       return isAbsence ? unread : undefined
     },
@@ -57,7 +57,7 @@ export function openCauses(): Causes {
   }
 }
 
-/** The names of everything that a refused entry would have changed. */
+/** Returns the names of all state that a rejected entry would have changed. */
 function touched(statement: Statement): string[] {
   if (statement.kind === 'federation') return []
   const { from, to } = statement
@@ -67,7 +67,7 @@ function touched(statement: Statement): string[] {
   return [...names, ...holdOf(statement)]
 }
 
-/** The names of which one must be missing if `refusal` is a consequence. */
+/** Returns the names of which one must be missing if `refusal` has an earlier cause. */
 function suspects(statement: Exclude<Statement, { kind: 'federation' }>, refusal: LedgerRefusal) {
   const { from, to } = statement
   switch (refusal.reason) {

@@ -1,4 +1,4 @@
-// Checks private documents against the commitments in a log (I13). A file has one on each line:
+// Verifies private documents against the commitments in a log (I13). A file has one per line:
 //
 //     {"kind":"job","note":"<the owner's signed job>"}             opens a contract's `job`
 //     {"kind":"bid","note":"<the host's signed bid>"}              opens a contract's `bid`
@@ -6,8 +6,8 @@
 //     {"kind":"meter","reports":[<task report>…],"salt":"<32 hex>"} opens a usage's `meter`
 //     {"count":2,"day":20254,"index":0,"kind":"digest","proof":[…],"record":{…},"root":"<64 hex>"}
 //
-// Invariants: a document belongs to a commitment only if its hash is the same. What it says must
-// also be what the statement says openly. Memory is that of the documents, not of the log.
+// Invariants: a document matches a commitment only by its hash, and its content must agree with the
+// statement's visible fields. Memory use depends on the documents, not on the log.
 
 import { fromHex, sha256Hex } from '../../base/crypto.ts'
 import { decode, encode, type Malformed } from '../../base/encoding.ts'
@@ -41,7 +41,7 @@ import { trancheCommitment, trancheDocumentShape, trancheTasks } from '../market
 
 const bidNoteBytesMax = 64 * 1024
 const count = integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
-/** Of one line. A meter's record has a report for each task of a tranche. */
+/** Maximum size of one line. A meter document has a report for each task of a tranche. */
 export const documentBytesMax = 16 * 1024 * 1024
 
 export const privateDocumentShape = union('kind', {
@@ -63,15 +63,15 @@ export const privateDocumentShape = union('kind', {
 })
 export type PrivateDocument = Shaped<typeof privateDocumentShape>
 
-/** A document with its hash, to be looked up from statements. */
+/** A parsed document with the hash by which statements refer to it. */
 export interface ReadDocument {
   readonly kind: PrivateDocument['kind']
   readonly hash: Hash
-  /** How the document contradicts the statement that commits to it; undefined: it does not. */
+  /** Describes how the document contradicts the statement that commits to it, if it does. */
   readonly mismatch: (statement: Statement, before: UsageTotal | undefined) => string | undefined
 }
 
-/** The line of a document, without its newline. */
+/** Serializes a document as one line, without the newline. */
 export function formatDocument(document: PrivateDocument): string {
   return encode(unshape(document))
 }
@@ -90,12 +90,13 @@ function readKind(document: PrivateDocument): Outcome<ReadDocument, Malformed> {
   switch (document.kind) {
     case 'job': {
       const job = readJob(document.note)
-      if (!job.ok) return refuse({ reason: 'malformed', detail: `the job: ${job.refusal.detail}` })
+      if (!job.ok)
+        return refuse({ reason: 'malformed', detail: `invalid job: ${job.refusal.detail}` })
       const terms = job.value.document
       return ok({
         kind: 'job',
         hash: job.value.sid,
-        mismatch: (said) => (isOffer(said) ? jobMismatch(said, terms) : undefined),
+        mismatch: (statement) => (isOffer(statement) ? jobMismatch(statement, terms) : undefined),
       })
     }
     case 'bid':
@@ -106,9 +107,9 @@ function readKind(document: PrivateDocument): Outcome<ReadDocument, Malformed> {
       return ok({
         kind,
         hash: trancheCommitment(tranche),
-        mismatch: (said) =>
-          said.kind === 'hold' && !trancheTasks(tranche, said)
-            ? `the hold is for ${said.tasks} tasks, the document lists ${tasks.slice(0, 80)}`
+        mismatch: (statement) =>
+          statement.kind === 'hold' && !trancheTasks(tranche, statement)
+            ? `the hold is for ${statement.tasks} tasks, but the document lists ${tasks.slice(0, 80)}`
             : undefined,
       })
     }
@@ -117,8 +118,8 @@ function readKind(document: PrivateDocument): Outcome<ReadDocument, Malformed> {
       return ok({
         kind: 'meter',
         hash: meterCommitment(salt, reports),
-        mismatch: (said, before) =>
-          said.kind === 'usage' ? meterMismatch(said, reports, before) : undefined,
+        mismatch: (statement, before) =>
+          statement.kind === 'usage' ? meterMismatch(statement, reports, before) : undefined,
       })
     }
     case 'digest':
@@ -126,7 +127,7 @@ function readKind(document: PrivateDocument): Outcome<ReadDocument, Malformed> {
   }
 }
 
-/** One record of a day's local work, with its path to the day's root. */
+/** Verifies one record of a day's local usage against the Merkle root of that day. */
 function readDigest({
   day,
   count: of,
@@ -150,15 +151,16 @@ function readDigest({
     proof: proof.map((hash) => fromHex(hash) ?? new Uint8Array()),
   })
   if (!isIn) {
-    const detail = `the record is not number ${index} of the ${of} under its root`
+    const detail = `the record is not at index ${index} of the ${of} records under its root`
     return refuse({ reason: 'malformed', detail })
   }
   return ok({
     kind: 'digest',
     hash: root,
-    mismatch: (said) =>
-      said.kind === 'digest' && (said.day !== day || said.count !== of)
-        ? `it is of day ${day} with ${of} records, the digest of day ${said.day} with ${said.count}`
+    mismatch: (statement) =>
+      statement.kind === 'digest' && (statement.day !== day || statement.count !== of)
+        ? `it is for day ${day} with ${of} records, but the digest is for day ${statement.day} with ` +
+          `${statement.count}`
         : undefined,
   })
 }
@@ -175,24 +177,27 @@ function jobMismatch(terms: ContractOffer, job: JobDocument): string | undefined
     ['memory_mib', terms.memory_mib, job.memory_mib],
     ['walltime_s', terms.walltime_s, job.walltime_seconds],
   ] as const
-  const wrong = pairs.find(([, said, asked]) => said !== asked)
-  return wrong && `${wrong[0]} of the contract is ${wrong[1]}, the job asks for ${wrong[2]}`
+  const mismatch = pairs.find(([, agreed, requested]) => agreed !== requested)
+  return (
+    mismatch &&
+    `${mismatch[0]} is ${mismatch[1]} in the contract, but the job requests ${mismatch[2]}`
+  )
 }
 
 /**
- * Once every task has ended, a claim is no more than the reports say, or than was claimed before.
+ * Once all tasks have finished, a claim must not exceed both the reports and the previous claim.
  */
 function meterMismatch(
-  said: UsageFields,
+  usage: UsageFields,
   reports: readonly TaskReport[],
   before: UsageTotal | undefined,
 ): string | undefined {
   if (reports.some(({ state, started_ms }) => state !== 'ended' && started_ms > 0)) return undefined
   const sum = chargeable(reports)
   for (const field of ['tasks', 'core_s', 'gib_s'] as const) {
-    const most = Math.max(sum[field], before?.[field] ?? 0)
-    if (said[field] <= most) continue
-    return `${field} claimed is ${said[field]}, the reports make ${sum[field]}`
+    const max = Math.max(sum[field], before?.[field] ?? 0)
+    if (usage[field] <= max) continue
+    return `claimed ${field} is ${usage[field]}, but the reports total ${sum[field]}`
   }
   return undefined
 }
@@ -205,11 +210,11 @@ export interface Opened {
 }
 
 export interface Documents {
-  /** The statement's commitments with known documents. `before`: usage of its hold until then. */
+  /** Matches the statement's commitments to known documents. `before` is its hold's prior usage. */
   open(statement: Statement, before: UsageTotal | undefined): Opened[]
 }
 
-/** Looks documents up by their hashes. Of two with the same hash the last one counts. */
+/** Indexes documents by hash. If two have the same hash, the last one is used. */
 export function openDocuments(all: readonly ReadDocument[]): Documents {
   const byHash = new Map<string, ReadDocument[]>()
   for (const one of all) {
@@ -220,11 +225,11 @@ export function openDocuments(all: readonly ReadDocument[]): Documents {
     else byHash.set(key, [one])
   }
   return {
-    open(said, before) {
+    open(statement, before) {
       const opened: Opened[] = []
-      for (const [kind, hash] of commitmentsOf(said)) {
+      for (const [kind, hash] of commitmentsOf(statement)) {
         for (const document of byHash.get(`${kind} ${hash}`) ?? []) {
-          opened.push({ hash, kind, mismatch: document.mismatch(said, before) })
+          opened.push({ hash, kind, mismatch: document.mismatch(statement, before) })
         }
       }
       return opened

@@ -1,6 +1,6 @@
-// Compares the logs of one federation: what one site received another must have issued, two logs
-// with the same statements must have the same accounts, and what two sites owe each other follows.
-// Invariant: a statement that one log has and the other does not have yet is no fault.
+// Cross-checks the logs of a federation and computes the balances between sites. A statement that
+// one site received must have been issued by the other, and two logs with the same statements must
+// have the same accounts. Invariant: a statement that is still in transit is not a finding.
 
 import { compareBytes, type Sid, type SiteName } from '../../base/ids.ts'
 import { formatCredits, zeroMicrocredits } from '../../base/units.ts'
@@ -16,40 +16,40 @@ export interface Lookup {
   readonly n: number
 }
 
-/** What two sites owe each other, by the logs that are there. */
+/** The balance between two sites, according to the available logs. */
 export interface PairReport {
   readonly creditor: SiteName
   readonly debtor: SiteName
-  /** Accepted by the debtor, and not settled or balanced by what the creditor owes it. */
+  /** Amount that the debtor accepted, less settlements and the creditor's debt to it. */
   readonly agreed: bigint
   /** Claimed by the creditor and not accepted (yet), disputes included. */
   readonly claimed: bigint
-  /** The part of `claimed` that the debtor contests. */
+  /** The part of `claimed` that the debtor disputes. */
   readonly disputed: bigint
-  /** The part of `claimed` that the contract's clause lets count as accepted. */
+  /** The part of `claimed` that is deemed accepted under the contract's clause. */
   readonly byClause: bigint
-  /** Paid outside or given up, in all. */
+  /** Total paid externally or written off. */
   readonly settled: bigint
   readonly held: bigint
   readonly asked: bigint
   readonly limit: bigint
-  /** Whose logs were there. */
+  /** Which logs were available. */
   readonly seen: 'both' | 'creditor' | 'debtor'
-  /** Statements that one site has issued and the other's log does not have yet, both ways. */
+  /** Number of statements in transit, in both directions: issued but not yet in the other log. */
   readonly underWay: number
   /**
-   * With both logs: everything that the two dated up to this time is in both, epoch ms; else 0. See
-   * `completeUntil`.
+   * All statements dated up to this time (epoch ms) are in both logs; 0 if only one log is
+   * available. See `completeUntil`.
    */
   readonly completeUntilEpochMs: number
 }
 
-/** The statements that `crossCheck` needs, where one log of a pair is longer than the other. */
+/** Lists the statements that `crossCheck` needs where one log of a pair is ahead of the other. */
 export function lookupsFor(logs: readonly LogSummary[]): Lookup[] {
   const lookups: Lookup[] = []
   for (const { direction, author, receiver } of mirrored(logs)) {
     const [issued, received] = [lastOf(author, direction), lastOf(receiver, direction)]
-    const order = comparePlaces(issued, received)
+    const order = comparePositions(issued, received)
     const { e, n } = order < 0 ? issued : received
     if (order === 0 || n === 0) continue
     lookups.push({ site: order > 0 ? author.site : receiver.site, direction, e, n })
@@ -58,9 +58,9 @@ export function lookupsFor(logs: readonly LogSummary[]): Lookup[] {
 }
 
 /**
- * Checks what the logs of one federation must agree on: each pair's statements are in both logs
- * (I3), no site has two statements with one number (I2), accounts are the same (I4), allocations
- * are not spent twice (I7). `sidAt` answers `lookupsFor`.
+ * Checks that the logs of a federation agree: each pair's statements are in both logs (I3), no site
+ * issued two statements with the same number (I2), accounts match (I4), and allocations are not
+ * spent twice (I7). `sidAt` resolves the results of `lookupsFor`.
  */
 export function crossCheck(
   logs: readonly LogSummary[],
@@ -71,8 +71,8 @@ export function crossCheck(
     const { federation } = logs[0] ?? log
     if (log.federation === federation) continue
     const detail =
-      `its federation is ${log.federation.slice(0, 16)}, that of ` +
-      `${logs[0]?.site ?? ''} is ${federation.slice(0, 16)}`
+      `it belongs to federation ${log.federation.slice(0, 16)}, but ${logs[0]?.site ?? ''} ` +
+      `belongs to ${federation.slice(0, 16)}`
     findings.push({ site: log.site, index: undefined, rule: 'I9', detail })
   }
   for (const pair of mirrored(logs)) findings.push(...checkSequence(pair, sidAt))
@@ -87,7 +87,7 @@ interface Mirrored {
   readonly receiver: LogSummary
 }
 
-/** All sequences between two sites whose logs are both there. */
+/** Returns all sequences between two sites whose logs are both available. */
 function mirrored(logs: readonly LogSummary[]): Mirrored[] {
   return logs.flatMap((author) =>
     logs
@@ -100,14 +100,14 @@ function mirrored(logs: readonly LogSummary[]): Mirrored[] {
   )
 }
 
-const nothingSaid: Direction = { e: 1, n: 0, sid: '', at: 0 }
+const emptyDirection: Direction = { e: 1, n: 0, sid: '', at: 0 }
 
 function lastOf(log: LogSummary, direction: string): Direction {
-  return log.directions.get(direction) ?? nothingSaid
+  return log.directions.get(direction) ?? emptyDirection
 }
 
-/** Below zero when `left` comes earlier in the sequence. */
-function comparePlaces(
+/** Returns a negative number if `left` is earlier in the sequence. */
+function comparePositions(
   left: Pick<Direction, 'e' | 'n'>,
   right: Pick<Direction, 'e' | 'n'>,
 ): number {
@@ -120,34 +120,33 @@ function checkSequence(
 ): Finding[] {
   const findings: Finding[] = []
   const [issued, received] = [lastOf(author, direction), lastOf(receiver, direction)]
-  const order = comparePlaces(issued, received)
+  const order = comparePositions(issued, received)
   const earlier = order < 0 ? issued : received
   const at = (log: LogSummary, last: Direction) =>
     last === earlier || order === 0
       ? last.sid
       : sidAt({ site: log.site, direction, e: earlier.e, n: earlier.n })
-  const [said, heard] = [at(author, issued), at(receiver, received)]
-  // The entries before a snapshot were not read, those after it were.
+  const [issuedSid, receivedSid] = [at(author, issued), at(receiver, received)]
+  // A replay that starts at a snapshot has not read the earlier entries.
   const isUnread =
-    (said === undefined && author.from > 0) || (heard === undefined && receiver.from > 0)
-  if (earlier.n > 0 && !isUnread && said !== heard) {
-    const detail =
-      `statement ${earlier.n} to ${receiver.site} is another one in the log of the ` + 'latter'
+    (issuedSid === undefined && author.from > 0) || (receivedSid === undefined && receiver.from > 0)
+  if (earlier.n > 0 && !isUnread && issuedSid !== receivedSid) {
+    const detail = `statement ${earlier.n} to ${receiver.site} differs from the one in the receiver's log`
     findings.push({ site: author.site, index: undefined, rule: 'I2', detail })
   }
-  // The receiver has closed this sequence, and its author does not know yet.
+  // The receiver has closed this sequence, but its author is not yet aware of that.
   if (order < 0 && received.n > 0) {
     const epoch = received.e === issued.e ? '' : ` in epoch ${received.e}`
     const detail =
-      `${receiver.site} holds ${received.n} statements of it${epoch}, its own log has ` +
-      `only ${received.e === issued.e ? issued.n : 0}: export it again, newer; if they are still ` +
-      'missing it hides them'
+      `${receiver.site} has ${received.n} of its statements${epoch}, but its own log has only ` +
+      `${received.e === issued.e ? issued.n : 0}; export the log again, and if they are still ` +
+      'missing, the site is hiding them'
     findings.push({ site: author.site, index: undefined, rule: 'I3', detail })
   }
   return findings
 }
 
-/** Public statements of other sites in `log` must also be in the logs of those sites. */
+/** Checks that public statements of other sites in `log` are also in those sites' logs. */
 function checkPublics(log: LogSummary, logs: readonly LogSummary[]): Finding[] {
   const findings: Finding[] = []
   for (const author of logs) {
@@ -161,26 +160,27 @@ function checkPublics(log: LogSummary, logs: readonly LogSummary[]): Finding[] {
       if (site !== author.site || own.get(`${e}/${n}`) === sid) continue
       const hidden = !own.has(`${e}/${n}`)
       const detail = hidden
-        ? `${log.site} holds its public statement ${n}, which its own log lacks: export it again`
-        : `its public statement ${n} is another one in the log of ${log.site}`
+        ? `${log.site} has its public statement ${n}, which is missing from its own log; ` +
+          'export the log again'
+        : `its public statement ${n} differs from the one in the log of ${log.site}`
       findings.push({ site: author.site, index: undefined, rule: hidden ? 'I3' : 'I2', detail })
     }
   }
   return findings
 }
 
-/** Two logs with the same statements of a pair must have the same accounts of it. */
+/** Checks that two logs with the same statements between a pair have the same accounts. */
 function checkAccounts(logs: readonly LogSummary[]): Finding[] {
   const findings: Finding[] = []
   for (const { author: debtor, receiver: creditor } of mirrored(logs)) {
-    if (underWay(debtor, creditor) !== 0) continue
+    if (countInTransit(debtor, creditor) !== 0) continue
     const here = accountIn(debtor, creditor, debtor)
     const there = accountIn(creditor, creditor, debtor)
     for (const field of ['posted', 'settled', 'claimed', 'held', 'asked'] as const) {
       if (here[field] === there[field]) continue
       const detail =
-        `${field} at ${creditor.site}: ${here[field]} microcredits, in the log of ` +
-        `${creditor.site} ${there[field]}`
+        `${field} at ${creditor.site} is ${here[field]} microcredits, but ${there[field]} in ` +
+        `the log of ${creditor.site}`
       findings.push({ site: debtor.site, index: undefined, rule: 'I4', detail })
     }
   }
@@ -203,9 +203,7 @@ function accountIn(
   )
 }
 
-/**
- * A site's holds on an allocation must not exceed it: checks its log against those of the hosts.
- */
+/** Checks that a site's credit holds, as logged by the hosts, do not exceed their allocation. */
 function checkGrants(logs: readonly LogSummary[]): Finding[] {
   const findings: Finding[] = []
   const bySid = new Map(logs.flatMap(({ grants }) => grants.map((grant) => [grant.sid, grant])))
@@ -217,16 +215,16 @@ function checkGrants(logs: readonly LogSummary[]): Finding[] {
     }
     if (used <= amount) continue
     const detail =
-      `the allocation ${name} is of ${formatCredits(amount)}, the logs of its hosts ` +
-      `have ${formatCredits(used)} of it in use`
+      `allocation ${name} is ${formatCredits(amount)}, but the logs of its hosts show ` +
+      `${formatCredits(used)} in use`
     findings.push({ site: grantee, index: undefined, rule: 'I7', detail })
   }
   return findings
 }
 
 /**
- * One of `sites` that has not closed the old sequence of the log's author. What a lost database had
- * issued to it may be missing.
+ * Returns one of `sites` that has not closed the old sequence of the log's author. Statements that
+ * were issued to it before the database was lost may be missing.
  */
 export function unclosed(
   { site, directions }: LogSummary,
@@ -235,8 +233,8 @@ export function unclosed(
   return sites.find((one) => (directions.get(directionKey(site, one))?.e ?? 1) < epoch)
 }
 
-/** How many statements are in only one of the two logs, both ways. */
-function underWay(left: LogSummary, right: LogSummary): number {
+/** Counts the statements, in both directions, that are in only one of the two logs. */
+function countInTransit(left: LogSummary, right: LogSummary): number {
   let missing = 0
   for (const [from, to] of [
     [left, right],
@@ -244,7 +242,7 @@ function underWay(left: LogSummary, right: LogSummary): number {
   ] as const) {
     const direction = directionKey(from.site, to.site)
     const [issued, received] = [lastOf(from, direction), lastOf(to, direction)]
-    // Perhaps only one of the two knows of a new epoch yet.
+    // One of the two sites may not know about a new epoch yet.
     missing +=
       issued.e === received.e
         ? Math.abs(issued.n - received.n)
@@ -254,10 +252,10 @@ function underWay(left: LogSummary, right: LogSummary): number {
 }
 
 /**
- * Until when two logs cover one another, by the authors' own times. In each sequence both have
- * everything up to the receiver's last number. That covers the time of that statement; or, if the
- * author has issued nothing since, the newest time of anything in the author's log. The earlier of
- * the two directions counts.
+ * Returns the time, by the authors' clocks, up to which both logs are complete. In each direction,
+ * both logs have all statements up to the last one received. They are complete up to that
+ * statement's time or, if the author has issued nothing since, up to the latest time in the
+ * author's log. The result is the earlier of the two directions.
  */
 function completeUntil(left: LogSummary, right: LogSummary): number {
   const ends = (
@@ -268,12 +266,12 @@ function completeUntil(left: LogSummary, right: LogSummary): number {
   ).map(([from, to]) => {
     const direction = directionKey(from.site, to.site)
     const [issued, received] = [lastOf(from, direction), lastOf(to, direction)]
-    return comparePlaces(issued, received) > 0 ? received.at : from.saidUntilEpochMs
+    return comparePositions(issued, received) > 0 ? received.at : from.saidUntilEpochMs
   })
   return Math.min(...ends)
 }
 
-/** All accounts and credits that any log knows, sorted by the two names. Agreed sums are net. */
+/** Reports all accounts and credit limits in any log, sorted by site names. Agreed sums are net. */
 export function reportPairs(logs: readonly LogSummary[]): PairReport[] {
   const bySite = new Map(logs.map((log) => [log.site, log]))
   const known = new Map<string, { readonly creditor: SiteName; readonly debtor: SiteName }>()
@@ -288,7 +286,7 @@ export function reportPairs(logs: readonly LogSummary[]): PairReport[] {
   }
   const reports = [...known].map(([key, { creditor, debtor }]): PairReport => {
     const [lender, borrower] = [bySite.get(creditor), bySite.get(debtor)]
-    // The debtor's log decides what was accepted, the creditor's what is claimed and the limit.
+    // The debtor's log determines accepted amounts; the creditor's, claims and the limit.
     const accepted = (borrower ?? lender) as LogSummary
     const claiming = (lender ?? borrower) as LogSummary
     const [to, from] = [{ site: creditor }, { site: debtor }]
@@ -311,7 +309,7 @@ export function reportPairs(logs: readonly LogSummary[]): PairReport[] {
       asked,
       limit: claiming.limits.get(key) ?? 0n,
       seen: lender && borrower ? 'both' : lender ? 'creditor' : 'debtor',
-      underWay: lender && borrower ? underWay(lender, borrower) : 0,
+      underWay: lender && borrower ? countInTransit(lender, borrower) : 0,
       completeUntilEpochMs: lender && borrower ? completeUntil(lender, borrower) : 0,
     }
   })

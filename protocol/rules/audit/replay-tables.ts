@@ -18,7 +18,7 @@ export interface Records {
   get(key: string): unknown
   set(key: string, value: unknown): unknown
   delete(key: string): unknown
-  /** The records that are not dead. */
+  /** Returns the live records. */
   entries(): Iterable<readonly [string, unknown]>
   /** All records, the dead ones included. */
   all?(): Iterable<readonly [string, unknown]>
@@ -28,8 +28,8 @@ export interface TableOptions {
   /** Called with each node that the tree completes. */
   readonly onNode?: (node: TreeNode) => void
   /**
-   * Where a table keeps its records; a Map by default. `isDead` marks records that later entries
-   * may still name, but that count in no sum. They need not stay in memory.
+   * Provides the storage for a table; the default is a Map. `isDead` identifies records that later
+   * entries may still refer to, but that no longer affect any sum. They need not stay in memory.
    */
   readonly recordsOf?: (table: string, isDead: ((value: unknown) => boolean) | undefined) => Records
   /** A snapshot to replay from, instead of from the first entry. */
@@ -39,15 +39,15 @@ export interface TableOptions {
 export interface ReplayTables {
   readonly view: View<LedgerTables>
   /**
-   * After a reconciliation: forgets holds of the pair that had ended before the entry `before`, and
-   * older contracts without any other hold.
+   * Purges, after a reconciliation, the pair's holds that ended before the entry `before`, and
+   * older contracts that have no remaining hold.
    */
-  forgetBefore(pair: { readonly from: SiteName; readonly to: SiteName }, before: Forgotten): void
-  /** The state that a snapshot of this ledger would have. */
+  forgetBefore(pair: { readonly from: SiteName; readonly to: SiteName }, before: PurgeCutoff): void
+  /** Returns the state hash that a snapshot of this ledger would have. */
   state(): Hash
 }
 
-interface Forgotten {
+interface PurgeCutoff {
   readonly index: number
   readonly contractsEpochMs: number
 }
@@ -59,24 +59,24 @@ export function openReplayTables({
   from,
 }: TableOptions): ReplayTables {
   const tables = new Map<string, Records>()
-  const forgotten = new Map<string, Forgotten>()
+  const cutoffs = new Map<string, PurgeCutoff>()
   const table = (name: string): Records => {
     let records = tables.get(name)
     if (!records) tables.set(name, (records = recordsOf(name, isDeadIn[name])))
     return records
   }
-  // The rules remove forgotten records one by one, but they do not see the dead ones.
-  const isForgotten = ({ endedIndex, home, host }: HoldRecord): boolean =>
-    endedIndex > 0 && endedIndex < (forgotten.get(pairKey(home, host))?.index ?? 0)
+  // The rules purge records one by one, but cannot see dead ones, so those are filtered here.
+  const isPurged = ({ endedIndex, home, host }: HoldRecord): boolean =>
+    endedIndex > 0 && endedIndex < (cutoffs.get(pairKey(home, host))?.index ?? 0)
   const view: View<LedgerTables> = {
     get(name, key) {
       const value = tables.get(name)?.get(key)
-      const isGone =
+      const isHidden =
         name === 'ledgerHolds' &&
-        forgotten.size > 0 &&
+        cutoffs.size > 0 &&
         value !== undefined &&
-        isForgotten(value as HoldRecord)
-      return (isGone ? undefined : value) as never
+        isPurged(value as HoldRecord)
+      return (isHidden ? undefined : value) as never
     },
     put(name, key, value) {
       if (!coldLedgerTables.has(name)) table(name).set(key, value)
@@ -94,25 +94,25 @@ export function openReplayTables({
     view,
     forgetBefore({ from: one, to: other }, before) {
       const key = pairKey(one, other)
-      const last = forgotten.get(key)
-      forgotten.set(key, {
+      const last = cutoffs.get(key)
+      cutoffs.set(key, {
         index: Math.max(before.index, last?.index ?? 0),
         contractsEpochMs: Math.max(before.contractsEpochMs, last?.contractsEpochMs ?? 0),
       })
     },
     state() {
       const holds = Array.from(allOf('ledgerHolds')) as [string, HoldRecord][]
-      const kept = holds.filter(([, hold]) => !isForgotten(hold))
-      const used = new Set(kept.map(([, { contract }]) => contract))
+      const retained = holds.filter(([, hold]) => !isPurged(hold))
+      const used = new Set(retained.map(([, { contract }]) => contract))
       const contracts = (Array.from(allOf('ledgerContracts')) as [string, ContractRecord][]).filter(
         ([, { sid, home, host, offeredEpochMs }]) =>
           used.has(sid) ||
-          offeredEpochMs >= (forgotten.get(pairKey(home, host))?.contractsEpochMs ?? 0),
+          offeredEpochMs >= (cutoffs.get(pairKey(home, host))?.contractsEpochMs ?? 0),
       )
       return ledgerState({
         entries: (name) =>
           (name === 'ledgerHolds'
-            ? kept
+            ? retained
             : name === 'ledgerContracts'
               ? contracts
               : table(name).entries()) as never,
@@ -123,7 +123,7 @@ export function openReplayTables({
 
 const isDeadIn: Readonly<Record<string, (value: unknown) => boolean>> = {
   ledgerHolds: (value) => isEnded(value as HoldRecord),
-  // Nothing tells when a contract is over, and only its holds refer to it. A forgotten contract is
+  // No statement marks the end of a contract, and only its holds refer to it. A purged contract is
   // too old for a new hold.
   ledgerContracts: () => true,
 }

@@ -1,7 +1,7 @@
-// Audits one log: replays its entries through the rules of the live ledger, from the leaves alone.
-// Each fault becomes a finding that names its entry, and the replay goes on. Invariants: only
-// accounts, members, public statements and open holds must stay in memory; the caller decides where
-// ended records go. Every leaf is in the tree, also a refused one.
+// Audits one log by replaying its leaves through the rules of the live ledger. Each violation
+// becomes a finding that names its entry, and the replay continues. Invariants: only accounts,
+// members, public statements and open holds must stay in memory; the caller decides where finished
+// records are stored. Every leaf is added to the tree, even if it is rejected.
 
 import { unreachable } from '../../base/assert.ts'
 import { fromUtf8 } from '../../base/encoding.ts'
@@ -42,7 +42,7 @@ import { openCauses } from './causes.ts'
 import type { Documents } from './documents.ts'
 import { isEnded, openReplayTables, type ReplayTables, type TableOptions } from './replay-tables.ts'
 
-/** The invariants of docs/LEDGER.md that a checker asserts. */
+/** The invariants of docs/LEDGER.md that an audit verifies. */
 export type Invariant =
   | 'I1'
   | 'I2'
@@ -58,17 +58,19 @@ export type Invariant =
   | 'I12'
   | 'I13'
 
-/** A fault. `index` is that of the entry; undefined when it concerns the whole log. */
+/**
+ * A violation of an invariant. `index` is the entry, or undefined if the entire log is affected.
+ */
 export interface Finding {
   readonly site: SiteName
   readonly index: number | undefined
   readonly rule: Invariant
   readonly detail: string
-  /** The earlier entry of the same log that caused this fault. */
+  /** The earlier entry of the same log that caused this finding. */
   readonly cause?: number
 }
 
-/** A head of another log that a `heads` statement of this log names. */
+/** A head of another log, as recorded by a `heads` statement in this log. */
 export interface HeadSaid {
   readonly index: number
   readonly origin: string
@@ -77,7 +79,7 @@ export interface HeadSaid {
   readonly root: string
 }
 
-/** A public statement in this log, of any site. */
+/** Position of a public statement, by any site, in this log. */
 export interface PublicNumber {
   readonly site: SiteName
   readonly e: number
@@ -85,17 +87,17 @@ export interface PublicNumber {
   readonly sid: Sid
 }
 
-/** A log after its replay, with all that other logs must agree with. */
+/** The result of a replay, with everything that other logs must agree with. */
 export interface LogSummary {
   readonly site: SiteName
   readonly federation: FederationId
   readonly federationName: string
   readonly epoch: number
-  /** The first replayed entry: 0, or the size of the snapshot from which the replay began. */
+  /** Index of the first replayed entry: 0, or the size of the initial snapshot. */
   readonly from: number
   readonly size: number
   readonly root: Uint8Array
-  /** The key under which its checkpoints must be signed, hexadecimal. */
+  /** The key that must sign the log's checkpoints, in hexadecimal. */
   readonly logKey: string
   readonly members: ReadonlyMap<SiteName, MemberKeys>
   /** Key `from>to`. */
@@ -108,34 +110,36 @@ export interface LogSummary {
   readonly grants: readonly GrantRecord[]
   /** Commitments for which the auditor has the documents. */
   readonly opened: ReadonlySet<Hash>
-  /** The newest heads that it names, at most `headsSaidMax`. */
+  /** The newest recorded heads of other logs, at most `recordedHeadsMax`. */
   readonly headsSaid: readonly HeadSaid[]
-  /** The index of each own genesis, by epoch. Up to there an older log is the same as this one. */
+  /**
+   * Index of each of the site's genesis entries, by epoch. An older log is identical up to there.
+   */
   readonly epochsFrom: ReadonlyMap<number, number>
   /** The newest time in any statement, epoch ms. */
   readonly newestEpochMs: number
-  /** The newest time in a statement of the site itself, epoch ms. */
+  /** The newest time in a statement issued by the site itself, epoch ms. */
   readonly saidUntilEpochMs: number
 }
 
 export const headsSaidMax = 4_096
 
-/** A leaf that was read and not replayed yet: its statement, or why it has none. */
+/** A parsed leaf that awaits replay: its statement, or the parse error. */
 export type ReadLeaf = ParsedStatement | LedgerRefusal
 
 export interface Replay {
-  /** Replays the next leaf. Returns its faults, the most important first. */
+  /** Replays the next leaf. Returns its findings, the most important first. */
   leaf(bytes: Uint8Array): Finding[]
-  /** As `leaf`, for a leaf that `readLeaf` has read already. */
+  /** Like `leaf`, for a leaf that `readLeaf` has already parsed. */
   take(bytes: Uint8Array, read: ReadLeaf): Finding[]
-  /** The number of leaves so far, and the root over them. */
+  /** Returns the number of leaves so far and their root hash. */
   head(): { readonly size: number; readonly root: Uint8Array }
-  /** Undefined when the log did not begin with the two entries that open one. */
+  /** Returns undefined if the log does not start with its two opening entries. */
   summary(): LogSummary | undefined
 }
 
 export interface ReplayOptions extends TableOptions {
-  /** Private documents that the auditor was shown. */
+  /** Private documents that were disclosed to the auditor. */
   readonly documents?: Documents
 }
 
@@ -154,7 +158,7 @@ export function openReplay(
   const openAll = (statement: Statement, index: number, before: Usage | undefined): Finding[] =>
     (options.documents?.open(statement, before) ?? []).flatMap(({ hash, kind, mismatch }) => {
       opened.add(hash)
-      const detail = `its ${kind} document does not fit: ${mismatch}`
+      const detail = `its ${kind} document does not match: ${mismatch}`
       return mismatch === undefined ? [] : [{ site: self, index, rule: 'I13' as const, detail }]
     })
   const take = (bytes: Uint8Array, read: ReadLeaf): Finding[] => {
@@ -169,8 +173,8 @@ export function openReplay(
       'reason' in read
         ? [read]
         : index === 0
-          ? first(view, self, read, check)
-          : later(tables, self, read, { check, index })
+          ? replayFirst(view, self, read, check)
+          : replayLater(tables, self, read, { check, index })
     if ((ledgerHead(view)?.frontier.size ?? 0) === index) refuseLeaf(view, self, bytes)
     if (parsed) seen.entry(parsed.statement, { index, isSound: refusals.length === 0 })
     const findings = refusals.map((refusal): Finding => {
@@ -188,7 +192,7 @@ export function openReplay(
       state !== undefined &&
       parsed.statement.state !== state
     ) {
-      const detail = `its state is ${parsed.statement.state}, the entries before it give ${state}`
+      const detail = `the snapshot state is ${parsed.statement.state}, but the preceding entries yield ${state}`
       findings.push({ site: self, index, rule: 'I10', detail })
     }
     return findings
@@ -200,11 +204,11 @@ export function openReplay(
       const frontier = ledgerHead(view)?.frontier ?? emptyFrontier
       return { size: frontier.size, root: root(frontier) }
     },
-    summary: () => summarise(view, self, { ...seen.summary(), opened, from }),
+    summary: () => summarize(view, self, { ...seen.summary(), opened, from }),
   }
 }
 
-/** Whether the statement is a snapshot by the log's own author of all entries before it. */
+/** Checks whether the statement is the log author's snapshot of all preceding entries. */
 function isSnapshotOf(self: SiteName, statement: Statement, view: View<LedgerTables>): boolean {
   const head = ledgerHead(view)
   return (
@@ -218,7 +222,7 @@ function isSnapshotOf(self: SiteName, statement: Statement, view: View<LedgerTab
 
 type Seen = Pick<LogSummary, 'headsSaid' | 'epochsFrom' | 'newestEpochMs' | 'saidUntilEpochMs'>
 
-/** Collects what statements tell without changing the accounts. */
+/** Collects information from statements that does not affect the accounts. */
 function openSeen(self: SiteName): {
   entry(statement: Statement, at: { readonly index: number; readonly isSound: boolean }): void
   summary(): Seen
@@ -228,13 +232,13 @@ function openSeen(self: SiteName): {
   let newestEpochMs = 0
   let saidUntilEpochMs = 0
   return {
-    entry(said, { index, isSound }) {
-      newestEpochMs = Math.max(newestEpochMs, said.at)
-      if (!isSound || said.kind === 'federation' || said.from !== self) return
-      saidUntilEpochMs = Math.max(saidUntilEpochMs, said.at)
-      if (said.kind === 'genesis') epochsFrom.set(said.e, index)
-      if (said.kind !== 'heads') return
-      for (const head of said.heads) headsSaid.push({ index, ...head })
+    entry(statement, { index, isSound }) {
+      newestEpochMs = Math.max(newestEpochMs, statement.at)
+      if (!isSound || statement.kind === 'federation' || statement.from !== self) return
+      saidUntilEpochMs = Math.max(saidUntilEpochMs, statement.at)
+      if (statement.kind === 'genesis') epochsFrom.set(statement.e, index)
+      if (statement.kind !== 'heads') return
+      for (const head of statement.heads) headsSaid.push({ index, ...head })
       if (headsSaid.length > 2 * headsSaidMax) headsSaid = headsSaid.slice(-headsSaidMax)
     },
     summary: () => ({
@@ -246,18 +250,17 @@ function openSeen(self: SiteName): {
   }
 }
 
-/** The leaf's statement. A text in any other encoding is refused. */
+/** Parses the statement in a leaf. Rejects non-canonical encodings. */
 export function readLeaf(bytes: Uint8Array): ReadLeaf {
-  // The quick decoder replaces malformed UTF-8 by U+FFFD. Where there is one, the strict one
-  // decides.
+  // The fast decoder replaces invalid UTF-8 with U+FFFD; if that occurs, use the strict decoder.
   const quick = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('utf8')
   const text = quick.includes('\ufffd') ? fromUtf8(bytes) : quick
-  if (text === undefined) return { reason: 'malformed', detail: 'the entry is not UTF-8' }
+  if (text === undefined) return { reason: 'malformed', detail: 'the entry is not valid UTF-8' }
   const parsed = parseStatement(text)
   return parsed.ok ? parsed.value : parsed.refusal
 }
 
-function first(
+function replayFirst(
   view: View<LedgerTables>,
   self: SiteName,
   parsed: ParsedStatement,
@@ -267,7 +270,7 @@ function first(
   return logged.ok ? [] : [logged.refusal]
 }
 
-function later(
+function replayLater(
   { view, forgetBefore }: ReplayTables,
   self: SiteName,
   parsed: ParsedStatement,
@@ -276,7 +279,7 @@ function later(
   const { statement, sid } = parsed
   const opens = statement.kind === 'genesis' && statement.from === self && statement.e === 1
   if (opens !== (index === 1)) {
-    const detail = `entry 1, and no other, is the first genesis of ${self}`
+    const detail = `the first genesis of ${self} must be entry 1 and no other`
     return [{ reason: 'misdirected', detail }]
   }
   const agreed =
@@ -292,13 +295,13 @@ function later(
       })
     }
     if (logged.value.kind === 'logged') return []
-    const detail = 'this statement, or one with its number, is in the log already'
+    const detail = 'this statement, or another with the same number, is already in the log'
     return [{ reason: 'wrong_state', detail }]
   }
   const { refusal } = logged
   if (statement.kind === 'federation') return [refusal]
   if (isOutOfSequence(refusal)) {
-    // The fault is reported once, and the sequence goes on from here.
+    // Report the error once, and resume the sequence from this entry.
     const { e, n, prev, at } = statement
     resume(view, self, statement, { e, n: n - 1, sid: prev, at })
     const again = logPlaced(view, parsed, check)
@@ -313,7 +316,7 @@ function later(
   return [refusal]
 }
 
-/** Continues a sequence after an entry that was refused. */
+/** Resumes a sequence after a rejected entry. */
 function resume(
   view: View<LedgerTables>,
   self: SiteName,
@@ -327,7 +330,7 @@ function isOutOfSequence({ reason }: LedgerRefusal): boolean {
   return reason === 'gap' || reason === 'wrong_prev' || reason === 'time_fell'
 }
 
-/** Whether only the content was refused: signature and number were in order. */
+/** Checks whether only the content was rejected, while signature and sequence number were valid. */
 function isAuthentic({ reason }: LedgerRefusal): boolean {
   return (
     reason === 'unknown_reference' ||
@@ -341,13 +344,13 @@ function isAuthentic({ reason }: LedgerRefusal): boolean {
   )
 }
 
-/** A refused leaf is in the tree, too. */
+/** Adds a rejected leaf to the tree. */
 function refuseLeaf(view: View<LedgerTables>, self: SiteName, bytes: Uint8Array): void {
   if (!ledgerHead(view)) putHead(view, { ...unopened, site: self })
   appendLeaf(view, bytes)
 }
 
-/** Stands in for the head of a log whose first entry is not a federation statement. */
+/** Placeholder head for a log whose first entry is not a federation statement. */
 const unopened = {
   epoch: 1,
   federation: '' as FederationId,
@@ -392,7 +395,7 @@ function invariantOf(refusal: LedgerRefusal): Invariant {
   }
 }
 
-function summarise(
+function summarize(
   view: View<LedgerTables>,
   self: SiteName,
   seen: Seen & Pick<LogSummary, 'opened' | 'from'>,

@@ -1,6 +1,6 @@
-// Defines what an owner may wish of a job's placement beside the job itself: until when, for how
-// much, at how many sites. Wishes stand in a signed `alter` that only the home reads. So they never
-// travel to a host, and hosts of every version take part.
+// Defines a job's placement constraints: deadline, maximum prices and number of sites. They are
+// stored in a signed `alter` statement that only the home reads. They are never sent to a host, so
+// they work with hosts of every version.
 
 import {
   amount,
@@ -14,7 +14,7 @@ import {
 } from '../../base/shape.ts'
 import { formatCredits } from '../../base/units.ts'
 
-/** The most that a bid may ask, in microcredits, by what is paid for; absent: no ceiling. */
+/** Maximum bid prices in microcredits, by resource. An absent field means no limit. */
 export const ceilingsShape = record({
   task: optional(amount()),
   core_hour: optional(amount()),
@@ -24,32 +24,32 @@ export const ceilingsShape = record({
 export type Ceilings = Shaped<typeof ceilingsShape>
 
 const priced = {
-  task: 'a task',
-  core_hour: 'a core-hour',
-  gib_hour: 'a GiB-hour',
-  gpu_hour: 'a GPU-hour',
+  task: 'per task',
+  core_hour: 'per core-hour',
+  gib_hour: 'per GiB-hour',
+  gpu_hour: 'per GPU-hour',
 } as const
 
-/** `2.00 a core-hour, 15.00 a GPU-hour`, from microcredits. */
+/** Formats price limits, given in microcredits, as `2.00 per core-hour, 15.00 per GPU-hour`. */
 export function ceilingsText(ceilings: {
   readonly [name in keyof typeof priced]?: string | bigint
 }): string {
   return Object.entries(ceilings)
     .map(
-      ([name, most]) =>
-        `${formatCredits(BigInt(most)).replace(' cr', '')} ${priced[name as keyof typeof priced]}`,
+      ([name, max]) =>
+        `${formatCredits(BigInt(max)).replace(' cr', '')} ${priced[name as keyof typeof priced]}`,
     )
     .join(', ')
 }
 
-/** Beyond that the sites of a job are not counted. */
+/** Largest supported value of `sites_max`. */
 export const sitesAtOnceMax = 3
 
 const time = () => integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
 
 /**
- * Of what an owner can be told: the end, the first failed task, 90 % of the budget spent, the first
- * task that runs, an hour in which no task found a place.
+ * Events that an owner can be notified of: the job ends, the first task fails, 90% of the budget is
+ * spent, the first task starts, or no task could be placed for an hour.
  */
 export const noticeKinds = ['end', 'fail', 'budget', 'start', 'stuck'] as const
 /** A task has used this percentage of its walltime. In ascending order; not included in `all`. */
@@ -68,28 +68,28 @@ export function walltimePercentOf(kind: WalltimeNoticeKind): number {
 }
 
 const address = '[A-Za-z0-9_][A-Za-z0-9._%+-]{0,63}@[A-Za-z0-9][A-Za-z0-9.-]{0,188}'
-/** It becomes an argument of the site's mail program. */
+/** Restrictive, because the address is passed as an argument to the site's mail program. */
 export const mailAddress = new RegExp(`^${address}$`)
 /** One to ten addresses, separated by commas. */
 export const mailAddresses = new RegExp(`^${address}(?:,${address}){0,9}$`)
 
 export const constraintFields = {
-  /** Every task has ended by then, milliseconds since 1970; 0: there is no deadline any more. */
+  /** Time by which all tasks must finish, in milliseconds since 1970; 0 removes the deadline. */
   deadline_ms: optional(time()),
-  /** Every task has started by then; 0: whenever. */
+  /** Time by which all tasks must start; 0 removes the limit. */
   start_by_ms: optional(time()),
-  /** What becomes of tasks that cannot make it: they end, or run all the same. */
+  /** Whether tasks that would be late are canceled (`end`) or run anyway (`finish`). */
   late: optional(oneOf('end', 'finish')),
-  /** Without any: no ceilings any more. */
+  /** Maximum prices. An empty record removes the limits. */
   at_most: optional(ceilingsShape),
-  /** The job is at no more sites at a time; 0: at any number. */
+  /** Maximum number of sites that run the job concurrently; 0 means unlimited. */
   sites_max: optional(integer({ min: 0, max: sitesAtOnceMax })),
   /**
-   * One plan within the budget ends all tasks in so many seconds from the first round on, or none
-   * runs; 0: no plan is needed.
+   * All or nothing: no task runs unless one plan within the budget finishes all tasks within this
+   * many seconds of the first auction round; 0 disables the requirement.
    */
   whole: optional(integer({ min: 0, max: Number.MAX_SAFE_INTEGER })),
-  /** Of what its owner is told; empty: of nothing any more. */
+  /** Events of which the owner is notified. An empty list disables notifications. */
   notify: optional(list(oneOf(...everyNoticeKind), { max: everyNoticeKind.length })),
   /** Mail addresses, separated by commas. */
   notify_to: optional(text({ bytesMax: 2_550, pattern: mailAddresses })),

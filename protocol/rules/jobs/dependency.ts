@@ -1,5 +1,5 @@
-// Decides which tasks of a job still wait for other jobs of the same home. What counts is what the
-// home knows of those jobs, wherever they ran.
+// Evaluates job dependencies: determines which tasks still wait for other jobs of the same home.
+// The home's record of those jobs is authoritative, wherever they ran.
 
 import {
   addRanges,
@@ -16,9 +16,9 @@ import type { JobDocument } from './job.ts'
 
 export type Dependency = NonNullable<JobDocument['after']>[number]
 
-/** The state of a job that others wait for. */
+/** The state of a job that other jobs depend on. */
 export interface Parent {
-  /** When all of its tasks had begun or were over; 0: not yet. */
+  /** Time by which all of its tasks had started or finished; 0 if some have not. */
   readonly begunEpochMs: number
   /** Undefined while the job is open. */
   readonly end?: {
@@ -30,36 +30,36 @@ export interface Parent {
 
 export interface KnownJobs {
   readonly nowMs: number
-  /** Undefined when the job is not known (any more). */
+  /** Returns undefined if the job is unknown or was purged. */
   parent(job: string): Parent | undefined
-  /** An earlier job of the same owner and name that is open, or ''. */
+  /** An earlier open job with the same owner and name, or ''. */
   readonly earlier: string
 }
 
-/** Which tasks wait, and for what. */
+/** The result of evaluating a job's dependencies. */
 export interface WaitState {
-  /** Tasks that wait for nothing any more. */
+  /** Tasks whose dependencies are satisfied. */
   readonly ready: Ranges
-  /** Tasks that would wait for ever. */
+  /** Tasks whose dependencies can never be satisfied. */
   readonly dead: Ranges
-  /** When a delay ends that some task waits for. */
+  /** Time at which the earliest pending delay expires. */
   readonly untilMs: number | undefined
-  /** What the other tasks wait for, or why tasks are dead; '' when all are ready. */
+  /** Message that describes the unmet dependencies; '' if all tasks are ready. */
   readonly words: string
-  /** The jobs that `words` names. */
+  /** The jobs that the message refers to. */
   readonly jobs?: readonly string[]
 }
 
-/** [JOB-9] Combines the dependencies: all must be fulfilled, or one of them. */
+/** [JOB-9] Combines the dependencies: either all of them or any one must be satisfied. */
 export function waitStateOf(
   tasks: Ranges,
   { after = [], after_any: anyOne = 0 }: Pick<JobDocument, 'after' | 'after_any'>,
-  family: KnownJobs,
+  knownJobs: KnownJobs,
 ): WaitState {
   if (after.length === 0) return { ready: tasks, dead: emptyRanges, untilMs: undefined, words: '' }
   const each = after.map((dependency) => ({
-    ...standingOfOne(tasks, dependency, family),
-    job: dependency.kind === 'singleton' ? family.earlier : dependency.job,
+    ...evaluateDependency(tasks, dependency, knownJobs),
+    job: dependency.kind === 'singleton' ? knownJobs.earlier : dependency.job,
   }))
   const [union, common] = [addRanges, commonRanges]
   const [ofReady, ofDead] = anyOne === 1 ? [union, common] : [common, union]
@@ -84,32 +84,40 @@ export function waitStateOf(
 }
 
 /** [JOB-8] Checks one dependency. */
-function standingOfOne(tasks: Ranges, dependency: Dependency, family: KnownJobs): WaitState {
+function evaluateDependency(
+  tasks: Ranges,
+  dependency: Dependency,
+  knownJobs: KnownJobs,
+): WaitState {
   const { kind, job, delay_seconds: delay } = dependency
   const all = { ready: tasks, dead: emptyRanges, untilMs: undefined, words: '' }
-  const waits = (words: string): WaitState => ({ ...all, ready: emptyRanges, words })
-  const never = (words: string): WaitState => ({ ...waits(words), dead: tasks })
+  const waits = (message: string): WaitState => ({ ...all, ready: emptyRanges, words: message })
+  const never = (message: string): WaitState => ({ ...waits(message), dead: tasks })
   if (kind === 'singleton') {
-    return family.earlier === '' ? all : waits(`for job ${family.earlier} of the same name to end`)
+    return knownJobs.earlier === ''
+      ? all
+      : waits(`for job ${knownJobs.earlier} with the same name to finish`)
   }
-  const parent = family.parent(job)
-  if (!parent) return never(`${kind} job ${job} can never be: it is not known here any more`)
+  const parent = knownJobs.parent(job)
+  if (!parent) return never(`dependency ${kind}:${job} can never be satisfied: job not found`)
   const from = (sinceMs: number): WaitState => {
     const untilMs = sinceMs + delay * 1000
-    if (family.nowMs >= untilMs) return all
+    if (knownJobs.nowMs >= untilMs) return all
     return { ...waits(`for ${formatDuration(delay)} after job ${job}`), untilMs }
   }
   const { end } = parent
-  const bad = end ? never(`${kind} job ${job} can never be: it ended ${end.how}`) : undefined
+  const bad = end
+    ? never(`dependency ${kind}:${job} can never be satisfied: the job's final state is ${end.how}`)
+    : undefined
   switch (kind) {
     case 'after': {
       const since = parent.begunEpochMs > 0 ? parent.begunEpochMs : end?.epochMs
-      return since === undefined ? waits(`for job ${job} to begin`) : from(since)
+      return since === undefined ? waits(`for job ${job} to start`) : from(since)
     }
     case 'afterany':
-      return end ? from(end.epochMs) : waits(`for job ${job} to end`)
+      return end ? from(end.epochMs) : waits(`for job ${job} to finish`)
     case 'afterok':
-      if (!end) return waits(`for job ${job} to be done`)
+      if (!end) return waits(`for job ${job} to succeed`)
       return end.how === 'done' ? from(end.epochMs) : bad!
     case 'afternotok':
       if (!end) return waits(`for job ${job} to fail`)
@@ -126,9 +134,9 @@ function byTask(tasks: Ranges, job: string, parent: Parent): WaitState {
     if (state === 'done') ready.push(task)
     else if (state === 'over' || parent.end) dead.push(task)
   }
-  const words =
+  const message =
     dead.length > 0
-      ? `aftercorr job ${job} can never be: its task ${dead[0]!} was not done`
-      : `for the same task of job ${job} to be done`
-  return { ready: rangesOf(ready), dead: rangesOf(dead), untilMs: undefined, words }
+      ? `dependency aftercorr:${job} can never be satisfied: its task ${dead[0]!} did not succeed`
+      : `for the corresponding task of job ${job} to succeed`
+  return { ready: rangesOf(ready), dead: rangesOf(dead), untilMs: undefined, words: message }
 }

@@ -1,6 +1,6 @@
 // Stores the modification times and symbolic links of a tree. Released sites reject a manifest with
-// unknown fields, so these attributes travel as one more file of the tree, which newer sites read
-// and remove from the manifest.
+// unknown fields, so these attributes are transferred as an extra file in the tree, which newer
+// sites read and remove from the manifest.
 //
 // Invariant: attributes apply only to the exact list of files for which they were written. A
 // released host returns the file unchanged among its results, where it is then ignored.
@@ -28,7 +28,7 @@ export const linksMax = 10_000
 export const attributesBytesMax = 32 * 1024 * 1024
 
 const attributesKind = 'gridnode/v1/attributes'
-/** The distance between two times that had to be moved to keep their order. */
+/** Spacing between adjusted times, which preserves their order. */
 const stepUs = 1_000
 
 export const attributesShape = openRecord({
@@ -49,7 +49,7 @@ export const attributesShape = openRecord({
   }),
 })
 
-/** The content of the attributes file; undefined when there is nothing to store. */
+/** Encodes the attributes file. Returns undefined if there is nothing to store. */
 export function encodeAttributes(
   files: readonly TimedFile[],
   links: readonly ManifestLink[],
@@ -66,7 +66,7 @@ export function encodeAttributes(
   )
 }
 
-/** Undefined when the content is malformed or was written for other files. */
+/** Returns undefined if the content is malformed or was written for other files. */
 export function decodeAttributes(
   bytes: Uint8Array,
   files: readonly TimedFile[],
@@ -87,7 +87,7 @@ export function epochUsOf(modifiedEpochMs: number): number {
   return Math.min(Number.MAX_SAFE_INTEGER, Math.max(1, Math.round(modifiedEpochMs * 1_000)))
 }
 
-/** False if either time is unknown. A few microseconds of difference are a rounding error. */
+/** Returns false if either time is unknown. Ignores differences that are rounding errors. */
 export function isNewer(
   file: { readonly modifiedEpochUs?: number | undefined },
   other: { readonly modifiedEpochUs?: number | undefined } | undefined,
@@ -96,8 +96,8 @@ export function isNewer(
 }
 
 /**
- * Moves times that are later than `latestEpochUs` before it, and keeps the order of all. Clocks of
- * sites differ, and make(1) misjudges a file from the future.
+ * Clamps times to `latestEpochUs`, preserving their order. Site clocks differ, and make(1)
+ * mishandles files with future timestamps.
  */
 export function withTimesUpTo<File extends { readonly modifiedEpochUs?: number }>(
   files: readonly File[],
@@ -118,7 +118,7 @@ export function withTimesUpTo<File extends { readonly modifiedEpochUs?: number }
   })
 }
 
-/** Whether `path` is one of the links or lies below one. */
+/** Checks whether `path` is one of the links or is below one. */
 export function isLinked(path: string, links: { has(path: string): boolean }): boolean {
   return links.has(path) || isBelowLink(path, links)
 }
@@ -131,8 +131,8 @@ export function isBelowLink(path: string, links: { has(path: string): boolean })
 }
 
 /**
- * The path in the tree to which a relative link points, by its text alone; '' for the top of the
- * tree. Undefined: the link is absolute or leaves the tree.
+ * Resolves a relative link lexically to a path in the tree; '' is the root. Returns undefined if
+ * the link is absolute or leaves the tree.
  */
 export function linkDestination({ path, target }: ManifestLink): string | undefined {
   if (target.startsWith('/')) return undefined
@@ -149,7 +149,9 @@ export function linkDestination({ path, target }: ManifestLink): string | undefi
   return names.join('/')
 }
 
-/** A file time in decimal seconds for utimes(2). Half a microsecond more absorbs rounding. */
+/**
+ * Formats a file time in decimal seconds for utimes(2). Adds half a microsecond against rounding.
+ */
 export function utimeOf(epochUs: number): string {
   const digits = String(epochUs).padStart(7, '0')
   return `${digits.slice(0, -6)}.${digits.slice(-6)}5`

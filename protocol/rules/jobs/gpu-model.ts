@@ -7,22 +7,24 @@
 
 type Attribute = { readonly name: string; readonly value: string }
 
-/** The limit of an attribute in an offer. Model names are ASCII. */
+/** Maximum size of an attribute value in an offer. Model names are ASCII. */
 const valueBytesMax = 256
 
-/** `requirement` and that the model is `model`. */
+/** Appends a GPU model term to `requirement`. */
 export function withGpuModel(requirement: string | undefined, model: string): string {
   const own = `gpu_model == ${JSON.stringify(model)}`
   return requirement === undefined ? own : `(${requirement}) && ${own}`
 }
 
-/** Undefined if none is requested, or only in another form. */
+/** Returns the model in the last term, or undefined if the requirement has no such term. */
 export function requiredGpuModel(requirement: string): string | undefined {
   const [, model] = /(?:^|\) && )gpu_model == "([A-Za-z0-9_. -]{1,64})"$/.exec(requirement) ?? []
   return model
 }
 
-/** The name in `known` for a model, ignoring case: the same one, or else one with it as a part. */
+/**
+ * Finds `model` in `known`, ignoring case: an exact match, or else a name with it as a component.
+ */
 export function matchingGpuModel(model: string, known: readonly string[]): string | undefined {
   const name = model.toLowerCase()
   return (
@@ -36,7 +38,7 @@ export function matchingGpuModel(model: string, known: readonly string[]): strin
   )
 }
 
-/** The attributes that publish these models, as many as fit. */
+/** Returns the offer attributes that publish these models, truncated to the size limit. */
 export function gpuModelAttributes(models: readonly string[]): Attribute[] {
   const list = models.join(',')
   const value =
@@ -47,7 +49,9 @@ export function gpuModelAttributes(models: readonly string[]): Attribute[] {
   return [{ name: models.length === 1 ? 'gpu_model' : 'gpu_models', value }]
 }
 
-/** The models in a site's attributes: those of its scheduler, and the one of its config. */
+/**
+ * Returns the models in a site's attributes, both from its scheduler and from its configuration.
+ */
 export function offeredGpuModels(attributes: Readonly<Record<string, unknown>>): string[] {
   const { gpu_model: one, gpu_models: several } = attributes
   return [

@@ -6,7 +6,7 @@
 
 import { ok, refuse, type Outcome } from '../../base/outcome.ts'
 
-/** A part of the week, in minutes from Monday 00:00; `until` may be in the next week. */
+/** An interval of the week, in minutes from Monday 00:00; `until` may be in the next week. */
 export interface Span {
   readonly from: number
   readonly until: number
@@ -19,9 +19,9 @@ export interface OffsetChange {
 
 /** A time zone as data, so that the protocol needs no time zone database. */
 export interface Zone {
-  /** East of Greenwich, before the first change. */
+  /** Offset east of UTC before the first change. */
   readonly offsetMinutes: number
-  /** In order of time; absent: the offset is fixed. */
+  /** In chronological order; absent if the offset is fixed. */
   readonly offsetChanges?: readonly OffsetChange[] | undefined
 }
 
@@ -32,7 +32,7 @@ const weekMinutes = 7 * dayMinutes
 const firstMonday = 4 * dayMinutes
 const days = ['mon', 'tue', 'wed', 'thu', 'fri', 'sat', 'sun']
 
-/** The offset at that time, and when it next changes; `Infinity`: never. */
+/** Returns the offset at a given time and the time of its next change (`Infinity` if none). */
 export function offsetAt(
   zone: Zone,
   atMs: number,
@@ -45,7 +45,7 @@ export function offsetAt(
   return { minutes, untilMs: Infinity }
 }
 
-/** The local day and time of day, as `sat` and `14:05`. */
+/** Returns the local weekday and time of day, such as `sat` and `14:05`. */
 export function weekTime(
   atMs: number,
   zone: Zone,
@@ -54,7 +54,7 @@ export function weekTime(
   return { day: days[Math.floor(minute / dayMinutes)]!, time: clockText(minute % dayMinutes) }
 }
 
-/** `nowMs` when the hours are open, else the time when they open. No spans: always open. */
+/** Returns the next opening time, or `nowMs` if open. An empty list of spans is always open. */
 export function opensAt(hours: readonly Span[], nowMs: number, zone: Zone): number {
   for (let at = nowMs; ;) {
     const { minutes, untilMs } = offsetAt(zone, at)
@@ -65,8 +65,8 @@ export function opensAt(hours: readonly Span[], nowMs: number, zone: Zone): numb
 }
 
 /**
- * `nowMs` when they are closed, else the time when they close, where spans that touch are one;
- * undefined: never.
+ * Returns the next closing time, `nowMs` if closed, or undefined if always open. Adjacent spans are
+ * merged.
  */
 export function closesAt(hours: readonly Span[], nowMs: number, zone: Zone): number | undefined {
   for (let at = nowMs; ;) {
@@ -77,7 +77,7 @@ export function closesAt(hours: readonly Span[], nowMs: number, zone: Zone): num
   }
 }
 
-/** The longest time for which the hours stay open at a fixed offset; `Infinity`: always. */
+/** Returns the longest continuous open period at a fixed offset, or `Infinity` if always open. */
 export function longestOpenMs(hours: readonly Span[]): number {
   return Math.max(
     0,
@@ -121,7 +121,7 @@ function closesAtOffset(
     for (const { from, until } of hours) {
       for (const weeks of [0, weekMinutes]) {
         if (from + weeks <= end && until + weeks > end) end = until + weeks
-        // A span of the last days of a week may reach into the next.
+        // A span at the end of a week may extend into the next.
         if (from - weeks <= end && until - weeks > end) end = until - weeks
       }
     }
@@ -148,7 +148,7 @@ export function parseHours(text: string): Parsed<readonly Span[]> {
 
 const hoursPattern = /^([a-z][a-z, -]{1,62}[a-z])?\s*(?:(\d\d?):([0-5]\d)-(\d\d?):([0-5]\d))?$/
 
-/** The same, with one part for each entry of a list of days. */
+/** Like `parseHours`, but returns one part for each entry in the list of days. */
 export function parseHoursParts(text: string): Parsed<readonly HoursPart[]> {
   const form = 'expected days and hours such as "mon-fri 18:00-08:00", "sat-sun" or "12:00-13:00"'
   const bad = refuse({ detail: `${form}, got ${JSON.stringify(text)}` })
@@ -158,7 +158,7 @@ export function parseHoursParts(text: string): Parsed<readonly HoursPart[]> {
   const [from, until] = [Number(h1 ?? 0) * 60 + Number(m1), Number(h2) * 60 + Number(m2)]
   if (from >= dayMinutes || until > dayMinutes) return bad
   const times = h1 === undefined ? '' : `${clockText(from)}-${clockText(until)}`
-  // A span over midnight ends on the next day.
+  // A span that crosses midnight ends on the next day.
   const end = until > from ? until : until + dayMinutes
   const parts: HoursPart[] = []
   for (const range of dayList?.split(/ *, */) ?? [undefined]) {
@@ -174,7 +174,7 @@ export function parseHoursParts(text: string): Parsed<readonly HoursPart[]> {
   return ok(parts)
 }
 
-/** `fri-mon` as 4, 5, 6 and 0. */
+/** Expands a range of days: `fri-mon` yields 4, 5, 6 and 0. */
 function daysOf(range: string): readonly number[] | undefined {
   const ends = range.split('-').map((name) => days.indexOf(name))
   const [first = -1, last = first] = ends

@@ -1,6 +1,5 @@
-// Merges the files that earlier jobs left into the inputs of a job that waited for them. Every
-// version of a file has a history: if a task had been given a version and left another one, that
-// one is newer.
+// Merges the output files of earlier jobs into the inputs of a dependent job. Each version of a
+// file has a history: if a task received one version and produced another, the latter is newer.
 
 import { sha256Hex } from '../../base/crypto.ts'
 import { decimalOf } from '../../base/decimal-id.ts'
@@ -11,14 +10,14 @@ import { manifestOf, type Manifest, type ManifestFile, type StageRefusal } from 
 import { matchOutputs, type OutputPattern } from './output-patterns.ts'
 import { hasSameContent } from './results.ts'
 
-/** Earlier versions of the files of a merged tree, except those that the owner sent. */
+/** Earlier versions of the files of a merged tree, except those that the owner submitted. */
 export type Past = readonly { readonly path: string; readonly versions: readonly string[] }[]
 
-/** The files that a task was given and has left. */
+/** The input and output files of a task. */
 export interface LeftFiles {
   readonly job: JobId
   readonly outputs: readonly OutputPattern[]
-  /** The inputs as the owner sent them, and as the task was given them. */
+  /** The inputs as the owner submitted them (`sent`) and as the task received them (`given`). */
   readonly sent: Manifest
   readonly given: Manifest
   readonly past: Past
@@ -30,16 +29,16 @@ export interface Inherited {
   readonly past: Past
 }
 
-/** Merges files in the order in which their tasks ended. */
+/** Merges files in the order in which their tasks finished. */
 export interface Inheritance {
-  add(legacy: LeftFiles): void
-  /** @returns the refusal, such as too_many, when the result is no valid tree */
+  add(taskFiles: LeftFiles): void
+  /** Applies the changes to `sent`. Returns a refusal, such as too_many, if the tree is invalid. */
   over(sent: Manifest): Outcome<Inherited, StageRefusal>
 }
 
 interface Change {
   readonly job: JobId
-  /** Undefined: the file was deleted. */
+  /** Undefined if the file was deleted. */
   readonly file: ManifestFile | undefined
   readonly version: string
   readonly past: ReadonlySet<string>
@@ -47,22 +46,26 @@ interface Change {
 
 type Files = ReadonlyMap<string, { readonly file: ManifestFile; readonly version: string }>
 
-/** Versions of one file; then characters in all, so that one record can hold them. */
+/**
+ * Limits on the versions per file and on total characters, so that the history fits in one record.
+ */
 const versionsMax = 32
 const pastCharactersMax = 128 * 1024
 const absent = ''
-/** Versions of one job beside a file: all 100,000 tasks of an array may write `result.csv`. */
-const besideMax = 16
+/**
+ * Maximum conflict copies per file and job: all 100,000 tasks of an array may write `result.csv`.
+ */
+const conflictCopiesMax = 16
 const streams: ReadonlySet<string> = new Set(['stdout', 'stderr'])
 
 export function openInheritance(): Inheritance {
   const changes = new Map<string, Change>()
-  const beside: { readonly path: string; readonly change: Change }[] = []
-  const made = new Set<string>()
-  const gone = new Set<string>()
+  const conflicts: { readonly path: string; readonly change: Change }[] = []
+  const created = new Set<string>()
+  const removed = new Set<string>()
   const listed = new Map<Manifest, Files>()
   const links: LinkChanges = new Map()
-  // All tasks of a job were given the same.
+  // Cached, because all tasks of a job have the same inputs.
   const filesOf = (manifest: Manifest): Files => {
     const known = listed.get(manifest) ?? listFiles(manifest)
     listed.set(manifest, known)
@@ -72,8 +75,8 @@ export function openInheritance(): Inheritance {
     const known = changes.get(path)
     const newer = known && newerOf(known, change)
     if (!known || newer) changes.set(path, newer ?? change)
-    // [INHERIT-2] A deletion does not count if another task has changed the file.
-    else if (change.file) beside.push({ path, change })
+    // [INHERIT-2] A deletion is ignored if another task has changed the file.
+    else if (change.file) conflicts.push({ path, change })
   }
   const touched = new Map<string, ManifestFile>()
   // A stamp file of make(1) changes only its time.
@@ -81,10 +84,10 @@ export function openInheritance(): Inheritance {
     if (file && isNewer(file, given.get(file.path)?.file)) touched.set(file.path, file)
   }
   return {
-    add(legacy) {
-      const { job, left } = legacy
-      const [sent, given] = [filesOf(legacy.sent), filesOf(legacy.given)]
-      const past = new Map(legacy.past.map(({ path, versions }) => [path, versions]))
+    add(taskFiles) {
+      const { job, left } = taskFiles
+      const [sent, given] = [filesOf(taskFiles.sent), filesOf(taskFiles.given)]
+      const past = new Map(taskFiles.past.map(({ path, versions }) => [path, versions]))
       const note = (path: string, file: ManifestFile | undefined): void => {
         const version = versionOf(file)
         const before = given.get(path)?.version ?? absent
@@ -101,34 +104,33 @@ export function openInheritance(): Inheritance {
         kept.add(file.path)
         note(file.path, file)
       }
-      const missing = legacy.given.files
+      const missing = taskFiles.given.files
         .map(({ path }) => path)
         .filter((path) => !kept.has(path) && !streams.has(path))
-      // [INHERIT-1] A missing file that no pattern covers was not collected, and so was not
-      //   deleted.
-      const taken = matchOutputs(legacy.outputs, { files: missing, directories: [] })
+      // [INHERIT-1] A missing file that matches no output pattern was merely not collected.
+      const taken = matchOutputs(taskFiles.outputs, { files: missing, directories: [] })
       const deleted = new Set(taken.files)
       for (const path of missing) note(path, deleted.has(path) ? undefined : given.get(path)!.file)
-      if (legacy.sent !== legacy.given) {
+      if (taskFiles.sent !== taskFiles.given) {
         for (const path of sent.keys()) {
           if (!given.has(path) && !kept.has(path)) note(path, undefined)
         }
       }
-      noteDirectories(legacy, { made, gone })
-      noteLinks(legacy, links)
+      noteDirectories(taskFiles, { created, removed })
+      noteLinks(taskFiles, links)
     },
     over(sent) {
-      const directories = new Set([...sent.directories].filter((path) => !gone.has(path)))
-      for (const path of made) directories.add(path)
+      const directories = new Set([...sent.directories].filter((path) => !removed.has(path)))
+      for (const path of created) directories.add(path)
       const files = sent.files.map((file) => {
         const later = touched.get(file.path)
         return later && hasSameContent(later, file) && isNewer(later, file) ? later : file
       })
-      return layOver(
+      return applyChanges(
         { ...sent, files, links: changedLinks(sent, links) },
         {
           changes,
-          beside,
+          beside: conflicts,
           directories,
         },
       )
@@ -140,7 +142,7 @@ function listFiles({ files }: Manifest): Files {
   return new Map(files.map((file) => [file.path, { file, version: versionOf(file) }]))
 }
 
-/** A short text for the content and mode of a file. */
+/** Returns a short fingerprint of a file's content and mode. */
 function versionOf(file: ManifestFile | undefined): string {
   if (!file) return absent
   const { chunks, executable } = file
@@ -148,7 +150,7 @@ function versionOf(file: ManifestFile | undefined): string {
   return `${executable}${content.slice(0, 32)}`
 }
 
-/** The newer of two changes, with both histories; undefined when neither knew the other. */
+/** Returns the newer of two changes with their merged history, or undefined if they conflict. */
 function newerOf(first: Change, second: Change): Change | undefined {
   const newer =
     second.past.has(first.version) || second.version === first.version
@@ -162,15 +164,15 @@ function newerOf(first: Change, second: Change): Change | undefined {
   return { ...newer, past }
 }
 
-/** The target of each link that a task has created or changed; undefined: it was removed. */
+/** The target of each link that a task created or changed; undefined if it was removed. */
 type LinkChanges = Map<string, string | undefined>
 
-/** Of two tasks that change a link, the one that ended later decides. */
+/** Records link changes. If two tasks change a link, the one that finished later wins. */
 function noteLinks({ sent, given, left, outputs }: LeftFiles, changes: LinkChanges): void {
   const original = new Map(sent.links?.map(({ path, target }) => [path, target]))
   const kept = new Map(left.links?.map(({ path, target }) => [path, target]))
   const absentNow = (given.links ?? []).filter(({ path }) => !kept.has(path))
-  // A released host returns neither links nor times, and has removed nothing.
+  // A released host returns neither links nor times, so a missing link was not removed.
   const hasAttributes = kept.size > 0 || left.files.some((file) => file.modifiedEpochUs)
   const paths = hasAttributes ? absentNow.map(({ path }) => path) : []
   const removed = new Set(matchOutputs(outputs, { files: paths, directories: [] }).files)
@@ -184,28 +186,30 @@ function changedLinks({ links = [] }: Manifest, changes: LinkChanges): readonly 
   return [...all].flatMap(([path, target]) => (target === undefined ? [] : { path, target }))
 }
 
-/** Notes only empty directories. */
+/** Records created and removed directories. Manifests list only empty directories. */
 function noteDirectories(
   { given, left }: LeftFiles,
-  { made, gone }: { made: Set<string>; gone: Set<string> },
+  { created, removed }: { created: Set<string>; removed: Set<string> },
 ): void {
   if (given.directories.length === 0 && left.directories.length === 0) return
   const [before, after] = [new Set(given.directories), new Set(left.directories)]
-  for (const path of after) if (!before.has(path)) made.add(path)
-  for (const path of before) if (!after.has(path)) gone.add(path)
+  for (const path of after) if (!before.has(path)) created.add(path)
+  for (const path of before) if (!after.has(path)) removed.add(path)
 }
 
-/** Names for the versions that `job` left beside a file, in the order of their use [INHERIT-2]. */
+/** Returns the names for conflict copies of a file from `job`, in order of use [INHERIT-2]. */
 export function besideNames(path: string, job: JobId | string): string[] {
   const name = `${path}.gridnode-${decimalOf(job)}`
-  return Array.from({ length: besideMax }, (_, at) => (at === 0 ? name : `${name}-${at + 1}`))
+  return Array.from({ length: conflictCopiesMax }, (_, at) =>
+    at === 0 ? name : `${name}-${at + 1}`,
+  )
 }
 
-function layOver(
+function applyChanges(
   sent: Manifest,
   {
     changes,
-    beside,
+    beside: conflicts,
     directories,
   }: {
     readonly changes: ReadonlyMap<string, Change>
@@ -220,7 +224,7 @@ function layOver(
   const written: { readonly path: string; readonly file: ManifestFile }[] = []
   for (const [path, change] of changes) {
     const now = versionOf(files.get(path))
-    // A file that was not sent is in nobody's way.
+    // A file that was not submitted cannot conflict.
     const isKnown = now === change.version || now === absent || change.past.has(now)
     if (!isKnown && change.file) late.push({ path, change })
     if (!isKnown) continue
@@ -231,40 +235,40 @@ function layOver(
     characters += path.length + versions.length * 36
     past.push({ path, versions: versions.slice(-versionsMax) })
   }
-  const inhabited = new Set<string>()
-  const inhabit = (path: string): void => {
-    for (const above of directoriesAbove(path)) inhabited.add(above)
+  const nonEmpty = new Set<string>()
+  const markParents = (path: string): void => {
+    for (const above of parentDirectories(path)) nonEmpty.add(above)
   }
-  for (const path of files.keys()) inhabit(path)
+  for (const path of files.keys()) markParents(path)
   const put = (file: ManifestFile): void => {
     files.set(file.path, file)
-    inhabit(file.path)
+    markParents(file.path)
   }
   const isFree = (path: string): boolean =>
-    !inhabited.has(path) && !directoriesAbove(path).some((above) => files.has(above))
+    !nonEmpty.has(path) && !parentDirectories(path).some((above) => files.has(above))
   for (const { path, file } of written) {
     if (isFree(path)) put(file)
     else late.push({ path, change: changes.get(path)! })
   }
-  // [INHERIT-3] `late` has the first version of each file, `beside` those after it.
-  const crowded = new Set<string>()
-  for (const { path, change } of [...late, ...beside]) {
+  // [INHERIT-3] `late` has the first version of each file, `conflicts` the subsequent ones.
+  const exhausted = new Set<string>()
+  for (const { path, change } of [...late, ...conflicts]) {
     const both = `${change.job} ${path}`
-    if (crowded.has(both)) continue
-    const place = besideNames(path, change.job)
+    if (exhausted.has(both)) continue
+    const freeName = besideNames(path, change.job)
       .map((name) => (isFree(name) ? name : name.replaceAll('/', '_')))
       .find((name) => [absent, change.version].includes(versionOf(files.get(name))))
-    if (place === undefined) crowded.add(both)
-    else put({ ...change.file!, path: place })
+    if (freeName === undefined) exhausted.add(both)
+    else put({ ...change.file!, path: freeName })
   }
   const empty = [...directories].filter((path) => isFree(path) && !files.has(path))
-  const above = new Set(empty.flatMap(directoriesAbove))
+  const above = new Set(empty.flatMap(parentDirectories))
   const deepest = empty.filter((path) => !above.has(path))
   const manifest = manifestOf({ ...sent, files: [...files.values()], directories: deepest })
   return manifest.ok ? ok({ manifest: manifest.value, past }) : manifest
 }
 
-function directoriesAbove(path: string): string[] {
+function parentDirectories(path: string): string[] {
   const found: string[] = []
   for (let at = path.lastIndexOf('/'); at > 0; at = path.lastIndexOf('/', at - 1)) {
     found.push(path.slice(0, at))

@@ -1,7 +1,7 @@
 // Encodes a job's variables in the `environment` of its document, and decodes them.
 //
-// Two reserved entries say what the list itself cannot. A host that does not know them
-// sets them as ordinary variables.
+// Two reserved entries carry what the list cannot express. A host that does not recognize them sets
+// them as ordinary variables.
 //   GRIDNODE_NAMED    the names that the user gave; all others come from the submitter's shell
 //   GRIDNODE_MORE_<n> parts of a JSON list of [name, value]: functions, long values, the overflow
 
@@ -20,16 +20,16 @@ type Entries = JobDocument['environment']
 const namedEntry = 'GRIDNODE_NAMED'
 const moreEntry = 'GRIDNODE_MORE_'
 const valueBytesMax = 32_768
-/** Leaves room for the reserved entries in a list of 512. */
+/** Leaves space for the reserved entries in a list of 512. */
 const plainEntriesMax = 400
 const partLength = 32_000
 
-/** Whether a shell can set a variable of this name. */
+/** Checks whether a shell can set a variable with this name. */
 export function isPlainName(name: string): boolean {
   return /^[A-Za-z_][A-Za-z0-9_]{0,255}$/.test(name)
 }
 
-/** Whether a process can get this variable. Linux limits one to 128 KiB. */
+/** Checks whether this variable can be passed to a process. Linux limits each to 128 KiB. */
 export function isPossibleVariable(name: string, value: string): boolean {
   return (
     /^[^-=\s\0][^=\s\0]{0,255}$/.test(name) &&
@@ -46,7 +46,7 @@ export function encodeVariables({ named, inherited }: JobVariables): Entries {
     if (fits && plain.length < plainEntriesMax) plain.push({ name, value })
     else more.push([name, value])
   }
-  // In ASCII, a part may end anywhere and has one byte for each character.
+  // Escape to ASCII, so that the text can be split anywhere and has one byte per character.
   const text =
     more.length === 0
       ? ''
@@ -62,7 +62,9 @@ export function encodeVariables({ named, inherited }: JobVariables): Entries {
   return [...plain, { name: namedEntry, value: [...named.keys()].join(' ') }]
 }
 
-/** Ignores packed entries that are malformed: only a modified client sends them. */
+/**
+ * Decodes a job's variables. Ignores malformed packed entries; only a modified client sends them.
+ */
 export function decodeVariables(
   document: Pick<JobDocument, 'environment' | 'dialect' | 'script'>,
 ): JobVariables {
@@ -100,8 +102,9 @@ function unpacked(text: string): [string, string][] {
 }
 
 /**
- * Version 0.2.0 and older do not mark names. They list the submitter's variables before the named
- * ones, of which a batch command's first is the submission directory. Undefined: all are named.
+ * Infers the named variables for version 0.2.0 and older, which do not mark them. Those versions
+ * list the submitter's variables first; for a batch command, the first named variable is the
+ * submission directory. Returns undefined if all variables are named.
  */
 function namedInOldDocument({
   environment,
@@ -113,16 +116,16 @@ function namedInOldDocument({
   const where = names.findIndex((name) =>
     /^(SLURM_SUBMIT_DIR|(PBS|SGE)_O_WORKDIR|LS_SUBCWD)$/.test(name),
   )
-  const isWhole =
+  const exportsAll =
     where >= 0 ||
     /^#(SBATCH\b.*--export\b.*\ball\b|(PBS|\$).*\s-V\b|BSUB\b.*-env\b.*\ball\b)/im.test(script)
-  if (!isWhole) return undefined
+  if (!exportsAll) return undefined
   return names.filter(
     (name, at) => (where >= 0 && at >= where) || /^(SLURM|PBS|LSB|SGE|GRIDNODE)_/.test(name),
   )
 }
 
-/** Variables of a session, a machine or a scheduler. They never pass from a shell to a task. */
+/** Detects variables of a session, machine or scheduler, which are never exported to a task. */
 export function isSessionVariable(name: string): boolean {
   return sessionNames.test(name) || isSchedulerVariable(name)
 }

@@ -1,6 +1,6 @@
-// Reads and checks a job that its owner has signed. The document goes unchanged from the user's
-// command to the home and to each host, so that both can check the signature. Documents keep the
-// names of their fields on the wire (snake_case, unit last) in code, too.
+// Parses and validates a job that its owner has signed. The document passes unchanged from the
+// client to the home and to each host, so that all of them can verify the signature. Documents use
+// their wire field names (snake_case, unit last) in code as well.
 //
 // Refusals in order of precedence: too_large [JOB-2], malformed [JOB-1], bad_signature [JOB-3],
 // bad_tasks [JOB-4], bad_environment [JOB-5], bad_chunks [NEED-7].
@@ -38,7 +38,7 @@ export const dialects = ['slurm', 'pbs', 'torque', 'lsf', 'grid_engine'] as cons
 
 export type Dialect = (typeof dialects)[number]
 
-/** One dependency; `job` is the id of a job of the same home, '' with singleton. */
+/** A dependency. `job` is the id of a job of the same home, or '' for `singleton`. */
 export const afterShape = record({
   kind: oneOf('after', 'afterok', 'afternotok', 'afterany', 'aftercorr', 'singleton'),
   job: text({ bytesMax: 12, pattern: /^([0-9a-f]{12})?$/ }),
@@ -61,65 +61,65 @@ export const jobDocumentShape = record({
     }),
     { max: 512 },
   ),
-  /** Task numbers, as canonical ranges; `0` for a job that is no array. */
+  /** Task numbers, as canonical ranges; `0` for a job that is not an array. */
   tasks: text({ bytesMax: 65_536 }),
-  /** 1 for an array, even of one task: each task's results get a directory. */
+  /** 1 for an array, even of one task: each task's results are placed in their own directory. */
   array: integer({ min: 0, max: 1 }),
-  /** The most tasks that may run at once, over all sites; 0 = no limit. */
+  /** Maximum number of concurrent tasks across all sites; 0 means unlimited. */
   tasks_at_once: integer({ min: 0, max: limits.tasksPerJob }),
-  /** Of a task in all, like `memory_mib`. Without `chunks` they lie in one node. */
+  /** Total per task, like `memory_mib`. Without `chunks`, all cores are on one node. */
   cores: integer({ min: 1, max: 65_536 }),
   memory_mib: integer({ min: 1, max: 2 ** 32 }),
   walltime_seconds: integer({ min: 1, max: 366 * 86_400 }),
-  /** The tree hash of the input files, '' when there are none, and their size. */
+  /** The tree hash of the input files ('' if there are none), and their size. */
   inputs: text({ bytesMax: 64, pattern: /^([0-9a-f]{64})?$/ }),
   inputs_bytes: integer({ min: 0, max: Number.MAX_SAFE_INTEGER }),
-  /** Patterns of files that each task must leave. One that matches nothing fails the task. */
+  /** Patterns of files that each task must produce. A pattern without a match fails the task. */
   outputs: list(text({ bytesMax: limits.pathBytes }), { max: 256 }),
-  /** An expression over a site's offer that must be true; '' = any site. */
+  /** An expression over a site's offer that must be true; '' accepts any site. */
   requirements: text({ bytesMax: 4_096 }),
   policy: oneOf('cheapest', 'soonest', 'balanced'),
-  /** The most that the whole job may cost, in microcredits. */
+  /** Maximum cost of the entire job, in microcredits. */
   budget: amount(),
-  /** The name of an allocation that pays at other sites; absent: the home's own credit there. */
+  /** The allocation that pays at other sites. Default: the home's credit at each site. */
   allocation: optional(text({ bytesMax: 63, pattern: grantNamePattern })),
   place: oneOf('anywhere', 'home', 'remote'),
-  /** The only sites that may run it; empty = any. */
+  /** The sites that may run the job; empty means any. */
   sites: list(siteName(), { max: 64 }),
-  /** The job expires when no task could be placed for so long. */
+  /** The job expires if no task could be placed for this long. */
   start_within_seconds: integer({ min: 1, max: 366 * 86_400 }),
-  /** Graphics processors of a task in all; absent: none. */
+  /** Total GPUs per task. Default: none. */
   gpus: optional(integer({ min: 1, max: 65_536 })),
   /**
-   * Groups of nodes, and what a task needs in each of them. `cores`, `memory_mib` and `gpus` are
-   * the sums. Absent: a task needs one node.
+   * Groups of nodes, with the resources that a task needs on each node. `cores`, `memory_mib` and
+   * `gpus` are the totals. Default: one node per task.
    */
   chunks: optional(list(chunkShape, { min: 1, max: 16 })),
   licences: optional(list(licenseShape, { min: 1, max: 16 })),
-  /** An expression over a site's offer; the larger, the better. Absent: `policy` ranks. */
+  /** An expression over a site's offer; higher values are preferred. Default: rank by `policy`. */
   rank: optional(text({ bytesMax: 4_096 })),
-  /** The jobs that it waits for. */
+  /** The job's dependencies. */
   after: optional(list(afterShape, { min: 1, max: 256 })),
-  /** 1: any one of `after` is enough. */
+  /** 1: any one dependency in `after` is sufficient. */
   after_any: optional(integer({ min: 0, max: 1 })),
-  /** 1: it gets the files that those jobs left, merged into its inputs. */
+  /** 1: the output files of those jobs are merged into this job's inputs. */
   inherits: optional(integer({ min: 0, max: 1 })),
-  /** 1: it waits until its owner releases it. */
+  /** 1: the job is held until its owner releases it. */
   hold: optional(integer({ min: 0, max: 1 })),
-  /** Not before this moment, milliseconds since 1970. */
+  /** Earliest start time, in milliseconds since 1970. */
   begin_ms: optional(integer({ min: 0, max: Number.MAX_SAFE_INTEGER })),
-  /** Its priority among the owner's own jobs, 1024 when absent; the larger, the sooner. */
+  /** Priority among the owner's jobs; higher values run first. Default: 1024. */
   priority: optional(integer({ min: 0, max: 2_047 })),
   /** A queue of the home. */
   queue: optional(text({ bytesMax: 63, pattern: /^[A-Za-z0-9._-]{1,63}$/ })),
   project: optional(text({ bytesMax: 63, pattern: projectPattern })),
-  /** 0: a task that was started is not started again elsewhere. */
+  /** 0: a task that has started is never rerun. */
   rerun: optional(integer({ min: 0, max: 1 })),
-  /** The scheduler whose variables a task finds beside ours; absent: none. */
+  /** The scheduler whose environment variables are set in addition to gridnode's. Default: none. */
   dialect: optional(oneOf(...dialects)),
   /**
-   * Where to put the standard output and error, as patterns of the dialect; '' = the default.
-   * `join` 1: both in `out`.
+   * Paths for standard output and error, as patterns of the dialect; '' selects the default. If
+   * `join` is 1, both are written to `out`.
    */
   streams: optional(
     record({
@@ -128,14 +128,14 @@ export const jobDocumentShape = record({
       join: integer({ min: 0, max: 1 }),
     }),
   ),
-  /** The absolute path under which a task sees its directory: that of the submission. */
+  /** The absolute path at which a task sees its directory, which is the submission directory. */
   seen_at: optional(text({ bytesMax: limits.pathBytes, pattern: /^\/[^\u0000]*$/ })),
 })
 
 export type JobDocument = Shaped<typeof jobDocumentShape>
 export type Policy = JobDocument['policy']
 
-/** A job whose document and signature were checked. */
+/** A job whose document and signature have been verified. */
 export interface SignedJob {
   readonly id: JobId
   readonly sid: Sid
@@ -155,15 +155,15 @@ export interface JobRefusal {
   readonly detail: string
 }
 
-/** [JOB-2] The note is one text in a message, so it is no longer than a text may be. */
+/** [JOB-2] The note is sent as a single string in a message, so the string limit applies. */
 export const jobNoteBytesMax = limits.jsonStringBytes
 
-/** The name under which a user's key signs: `<user>/gridnode/user`. */
+/** Returns the signer name of a user's key: `<user>/gridnode/user`. */
 export function userSignerName(user: string): string {
   return `${user}/gridnode/user`
 }
 
-/** The owner's signature over a job; the note is what `submit` sends. */
+/** Signs a job as its owner. The note is what `submit` sends. */
 export function signJob(document: JobDocument, signer: Signer): { note: string; sid: Sid } {
   return seal('job', unshape(document), signer)
 }
@@ -172,12 +172,12 @@ export function jobIdOf(sid: Sid): JobId {
   return sid.slice(0, 12) as string as JobId
 }
 
-/** Checks the note of a job. Code that gets the result need not check it again. */
+/** Parses and verifies a signed job. Code that receives the result need not validate it again. */
 export function readJob(note: string): Outcome<SignedJob, JobRefusal> {
   if (exceedsBytes(note, jobNoteBytesMax)) {
     const detail =
-      `a job takes at most ${formatBytes(jobNoteBytesMax)} with its script, ` +
-      'arguments and environment; bring data as input files'
+      `job exceeds ${formatBytes(jobNoteBytesMax)}, including its script, arguments and ` +
+      'environment; send data as input files'
     return refuse({ reason: 'too_large', detail })
   }
   const sealed = parseSealed(note, { bytesMax: jobNoteBytesMax })
@@ -199,23 +199,25 @@ export function readJob(note: string): Outcome<SignedJob, JobRefusal> {
   return ok({ id: jobIdOf(sid), sid, note, document, tasks: tasks.value })
 }
 
-/** Its task numbers, once nothing else is wrong that its shape does not tell. */
+/** Validates the rules that the schema cannot express, and returns the job's task numbers. */
 export function tasksOf(document: JobDocument): Outcome<Ranges, JobRefusal> {
   const tasks = parseRanges(document.tasks, { last: limits.taskNumberMax })
   if (!tasks || tasks.length === 0 || rangesSize(tasks) > limits.tasksPerJob) {
     return refuse({
       reason: 'bad_tasks',
-      detail: `tasks must be 1 to ${limits.tasksPerJob} numbers as sorted ranges such as 1-16,20`,
+      detail:
+        `invalid tasks: expected 1 to ${limits.tasksPerJob} numbers as sorted ranges such as ` +
+        '1-16,20',
     })
   }
   if (document.array === 0 && rangesSize(tasks) !== 1) {
-    return refuse({ reason: 'bad_tasks', detail: 'only an array has more than one task' })
+    return refuse({ reason: 'bad_tasks', detail: 'only a job array can have more than one task' })
   }
   const names = new Set(document.environment.map((variable) => variable.name))
   if (names.size !== document.environment.length) {
-    return refuse({ reason: 'bad_environment', detail: 'a variable is set twice' })
+    return refuse({ reason: 'bad_environment', detail: 'duplicate environment variable' })
   }
-  const fault = chunkFault(document)
-  if (fault !== undefined) return refuse({ reason: 'bad_chunks', detail: fault })
+  const problem = chunkFault(document)
+  if (problem !== undefined) return refuse({ reason: 'bad_chunks', detail: problem })
   return ok(tasks)
 }

@@ -1,6 +1,6 @@
 // Maps the messages of released versions to reason codes, for stored records and for sites that
-// provide only the text. No other file may match a message. These strings are history: they stay
-// as they are when a current message is reworded.
+// provide only the text. No other file may match on a message. These patterns are historical: do
+// not update them when a current message is reworded.
 
 import type { TaskReason } from './task-reason.ts'
 import type { WaitReason } from './wait-reason.ts'
@@ -16,7 +16,7 @@ const taskMessages: readonly (readonly [RegExp, TaskReason])[] = [
   [/^the site was put back to an earlier state while this job was under way; /, 'home_restored'],
 ]
 
-/** Notes of jobs, and the `words` of their orders. The first match wins. */
+/** Job notes, and the `words` field of a job's control record. The first match wins. */
 const waitMessages: readonly (readonly [RegExp, WaitReason])[] = [
   [/^\d+ running, .*\b\d+ waiting for others of the job, at most \d+ at once/, 'task_limit'],
   [/^\d+ running, .*\b\d+ waiting for budget that running tasks hold/, 'budget'],
@@ -39,7 +39,7 @@ const waitMessages: readonly (readonly [RegExp, WaitReason])[] = [
   [/^a task may cost .+: ask for less --walltime/, 'allowance'],
 ]
 
-/** Why a job waits, by a note that came without a code. Undefined: the note does not say. */
+/** Infers why a job waits from a note without a code. Returns undefined if no pattern matches. */
 export function legacyWaitReason(note: string): WaitReason | undefined {
   return waitMessages.find(([pattern]) => pattern.test(note))?.[1]
 }
@@ -54,7 +54,7 @@ export function isCountsNote(job: {
   )
 }
 
-/** Why a task failed, from its record or its row in the API. Undefined if it has not failed. */
+/** Returns why a task failed, from its record or API row, or undefined if it has not failed. */
 export function taskReasonOf(task: {
   readonly state: string
   readonly reason?: TaskReason

@@ -1,6 +1,6 @@
-// Describes a tree of files by a manifest, and names it by one hash. The manifest lists each file
-// with its size and the hashes of its chunks. Its text is cut into chunks as well, and a small root
-// lists those. The tree's hash is that of the root's text, so everything can be checked from it.
+// Describes a file tree with a manifest, and identifies it by one hash. The manifest lists each
+// file with its size and chunk hashes. Its text is itself split into chunks, which a small root
+// document lists. The tree hash is the hash of the root, so it authenticates the entire tree.
 
 import { sha256Hex } from '../../base/crypto.ts'
 import { decode, encode, exceedsBytes } from '../../base/encoding.ts'
@@ -25,19 +25,19 @@ export interface ManifestFile {
   readonly executable: 0 | 1
   readonly sizeBytes: number
   readonly chunks: readonly Hash[]
-  /** Absent: unknown. */
+  /** Absent if unknown. */
   readonly modifiedEpochUs?: number
 }
 
 export interface Manifest {
   readonly files: readonly ManifestFile[]
-  /** Only empty ones; the others follow from the files. */
+  /** Empty directories only; the others are implied by the file paths. */
   readonly directories: readonly string[]
   /** Files and directories at or below a link are copies of what it points to. */
   readonly links?: readonly ManifestLink[]
 }
 
-/** Lists the chunks that hold a manifest's canonical text. */
+/** Lists the chunks that contain a manifest's canonical text. */
 export interface TreeRoot {
   readonly chunks: readonly Hash[]
   readonly sizeBytes: number
@@ -76,11 +76,11 @@ export type StageRefusal =
     }
   | { readonly reason: 'chunk_conflict'; readonly path: string; readonly hash: Hash }
 
-/** [STAGE-1] The largest text of a manifest. */
+/** [STAGE-1] Maximum size of an encoded manifest. */
 export const manifestBytesMax = 32 * 1024 * 1024
-/** The most chunks that such a text can list (67 bytes a hash): 2 TB of files. */
+/** Maximum number of chunks that a manifest can list (67 bytes per hash): 2 TB of files. */
 export const chunksPerTreeMax = 500_000
-/** The first name of paths that belong to this program; no manifest may have one. */
+/** First path component reserved for gridnode; no manifest may use it. */
 export const reservedName = '.gridnode'
 
 const nameBytesMax = 255
@@ -88,7 +88,7 @@ const rootKind = 'gridnode/v1/tree'
 const manifestKind = 'gridnode/v1/manifest'
 
 export const rootShape = record({
-  /** Of the manifest's text, which has `size_bytes`. */
+  /** Chunks of the encoded manifest, whose size is `size_bytes`. */
   chunks: list(hash(), { max: divUp(manifestBytesMax, limits.chunkBytes) }),
   kind: literal(rootKind),
   size_bytes: integer({ min: 1, max: manifestBytesMax }),
@@ -102,13 +102,13 @@ export const fileShape = record({
 })
 
 export const manifestShape = record({
-  /** Only the empty ones. */
+  /** Empty directories only. */
   directories: list(text(), { max: manifestBytesMax }),
   files: list(fileShape, { max: manifestBytesMax }),
   kind: literal(manifestKind),
 })
 
-/** [STAGE-4] '/' sorts before all other characters, so a directory's content is together. */
+/** [STAGE-4] Sorts '/' before all other characters, so that a directory's entries are adjacent. */
 export function comparePaths(left: string, right: string): number {
   const length = left.length < right.length ? left.length : right.length
   for (let i = 0; i < length; i++) {
@@ -119,7 +119,7 @@ export function comparePaths(left: string, right: string): number {
   return left.length - right.length
 }
 
-/** [STAGE-3] What is wrong with a relative path; undefined: nothing. */
+/** [STAGE-3] Validates a relative path. Returns the error, or undefined if the path is valid. */
 export function pathFault(path: string): PathFault | undefined {
   if (path === '') return 'empty'
   if (exceedsBytes(path, limits.pathBytes)) return 'too_long'
@@ -137,7 +137,7 @@ export function pathFault(path: string): PathFault | undefined {
   return names[0] === reservedName ? 'reserved' : undefined
 }
 
-/** Makes a manifest of files in any order. Each path must occur once. */
+/** Builds a manifest from files in any order. Paths must be unique. */
 export function manifestOf(found: Manifest): Outcome<Manifest, StageRefusal> {
   const directories = found.directories.toSorted(comparePaths)
   const files = found.files.filter(({ path }) => path !== attributesName).toSorted(byPath)
@@ -149,7 +149,7 @@ function byPath(left: { readonly path: string }, right: { readonly path: string 
   return comparePaths(left.path, right.path)
 }
 
-/** The tree as it is written to a disk: links in place of their copies. */
+/** Returns the tree as it is written to disk, with links in place of their copies. */
 export function withoutLinkCopies(manifest: Manifest): Manifest {
   const { files, directories, links = [] } = manifest
   if (links.length === 0) return manifest
@@ -161,12 +161,12 @@ export function withoutLinkCopies(manifest: Manifest): Manifest {
   }
 }
 
-/** The tree without times and links, for a site that does not know them. */
+/** Returns the tree without times and links, for a site that does not support them. */
 export function withoutAttributes({ files, directories }: Manifest): Manifest {
   return { files: files.map(({ modifiedEpochUs: _, ...file }) => file), directories }
 }
 
-/** The distinct chunks of the files, each with its length in bytes. */
+/** Returns the distinct chunks of the files, each with its length in bytes. */
 export function chunksOf(manifest: Manifest): Map<Hash, number> {
   const chunks = new Map<Hash, number>()
   for (const file of manifest.files) {
@@ -175,23 +175,23 @@ export function chunksOf(manifest: Manifest): Map<Hash, number> {
   return chunks
 }
 
-/** [STAGE-6] The length of chunk `index` of a file. */
+/** [STAGE-6] Returns the length of chunk `index` of a file. */
 export function chunkLength(sizeBytes: number, index: number): number {
   const rest = sizeBytes - index * limits.chunkBytes
   return rest < limits.chunkBytes ? rest : limits.chunkBytes
 }
 
-/** The size of all files on a disk. Repeated chunks count each time. */
+/** Returns the total size of the files on disk. Repeated chunks count each time. */
 export function sizeOf(manifest: Manifest): number {
   return manifest.files.reduce((sum, file) => sum + file.sizeBytes, 0)
 }
 
-/** The size that a job or a report states for a tree: its files and its attributes. */
+/** Returns the size that a job or report states for a tree: its files plus its attributes. */
 export function packedSizeOf(manifest: Manifest): number {
   return sizeOf(manifest) + (attributesOf(manifest)?.length ?? 0)
 }
 
-/** A tree that is full has no room for its attributes. */
+/** Encodes the attributes, unless the tree is already at the file limit. */
 function attributesOf({ files, directories, links = [] }: Manifest): Uint8Array | undefined {
   const isFull = files.length + directories.length >= limits.filesPerManifest
   return isFull ? undefined : encodeAttributes(files, links)
@@ -199,11 +199,13 @@ function attributesOf({ files, directories, links = [] }: Manifest): Uint8Array 
 
 export interface PackedTree {
   readonly treeHash: Hash
-  /** Chunks to store beside those of the files: the attributes, the manifest, then the root. */
+  /**
+   * Chunks to store in addition to the file chunks: the attributes, the manifest, then the root.
+   */
   readonly chunks: readonly { readonly hash: Hash; readonly bytes: Uint8Array }[]
 }
 
-/** Encodes a manifest, and computes the hash that names the tree. */
+/** Encodes a manifest and computes the tree hash. */
 export function packTree(manifest: Manifest): Outcome<PackedTree, StageRefusal> {
   const attributes = attributesOf(manifest)
   const attributePieces = attributes ? piecesOf(attributes) : []
@@ -254,14 +256,14 @@ function piecesOf(bytes: Uint8Array): PackedTree['chunks'] {
   return pieces
 }
 
-/** The attributes file in the result of `unpackManifest`. */
+/** Finds the attributes file in the result of `unpackManifest`. */
 export function attributesFileOf({ files }: Manifest): ManifestFile | undefined {
   return files.find(
     ({ path, sizeBytes }) => path === attributesName && sizeBytes <= attributesBytesMax,
   )
 }
 
-/** Replaces the attributes file by the times and links that it holds, if they are valid. */
+/** Replaces the attributes file with the times and links that it contains, if they are valid. */
 export function applyAttributes(unpacked: Manifest, content: Uint8Array): Manifest {
   const { directories } = unpacked
   const files = unpacked.files.filter(({ path }) => path !== attributesName)
@@ -275,7 +277,7 @@ export function applyAttributes(unpacked: Manifest, content: Uint8Array): Manife
   }
 }
 
-/** Reads a root. The caller has checked its hash. */
+/** Parses a root. The caller has verified its hash. */
 export function unpackRoot(bytes: Uint8Array): Outcome<TreeRoot, StageRefusal> {
   const decoded = decodeBytes(bytes, limits.chunkBytes)
   if (!decoded.ok) return decoded
@@ -288,10 +290,10 @@ export function unpackRoot(bytes: Uint8Array): Outcome<TreeRoot, StageRefusal> {
   return ok({ chunks, sizeBytes })
 }
 
-/** Reads a manifest from its joined pieces. The caller has checked their hashes. */
+/** Parses a manifest from its concatenated chunks. The caller has verified their hashes. */
 export function unpackManifest(root: TreeRoot, bytes: Uint8Array): Outcome<Manifest, StageRefusal> {
   if (bytes.length !== root.sizeBytes) {
-    const detail = `the manifest has ${bytes.length} bytes, its root says ${root.sizeBytes}`
+    const detail = `the manifest is ${bytes.length} bytes, but its root specifies ${root.sizeBytes}`
     return refuse({ reason: 'malformed', detail })
   }
   const decoded = decodeBytes(bytes, manifestBytesMax)
@@ -309,23 +311,26 @@ export function unpackManifest(root: TreeRoot, bytes: Uint8Array): Outcome<Manif
   })
 }
 
-/** One line for a person or a log. */
+/** Formats a refusal as one line for a user or a log. */
 export function describeStageRefusal(refusal: StageRefusal): string {
   switch (refusal.reason) {
     case 'malformed':
-      return `not a manifest: ${refusal.detail}`
+      return `invalid manifest: ${refusal.detail}`
     case 'too_many':
-      return `${refusal.count} ${refusal.what}, at most ${refusal.countMax} are taken`
+      return `${refusal.count} ${refusal.what} exceed the limit of ${refusal.countMax}`
     case 'bad_path':
       return `path ${quote(refusal.path)} ${faultTexts[refusal.fault]}`
     case 'unsorted':
-      return `${quote(refusal.path)} after ${quote(refusal.before)}: repeated or out of order`
+      return `${quote(refusal.path)} after ${quote(refusal.before)}: duplicate or out of order`
     case 'path_conflict':
-      return `${quote(refusal.path)} meets ${quote(refusal.above)}, a file or an empty directory`
+      return `${quote(refusal.path)} conflicts with the file or empty directory ${quote(refusal.above)}`
     case 'size_mismatch':
-      return `${quote(refusal.path)}: ${refusal.sizeBytes} bytes in ${refusal.chunks} chunks`
+      return (
+        `${quote(refusal.path)}: size of ${refusal.sizeBytes} bytes does not match ` +
+        `${refusal.chunks} chunks`
+      )
     case 'chunk_conflict':
-      return `${quote(refusal.path)}: chunk ${refusal.hash} had another length in a file before`
+      return `${quote(refusal.path)}: chunk ${refusal.hash} has a different length in an earlier file`
   }
 }
 
@@ -335,21 +340,21 @@ const controlCharacter = /[\u0000-\u001f\u007f-\u009f]/
 export const faultTexts: Readonly<Record<PathFault, string>> = {
   empty: 'is empty',
   too_long: `is longer than ${limits.pathBytes} bytes`,
-  absolute: "is absolute; give it relative to the job's directory",
+  absolute: "is absolute; specify it relative to the job's directory",
   empty_name: "has an empty component ('//' or a trailing '/')",
-  dot: "has a '.' component; leave it out",
-  dot_dot: "has a '..' component and could leave the job's directory",
-  name_too_long: `has a name longer than ${nameBytesMax} bytes`,
-  backslash: 'has a backslash',
-  control: 'has a control character (such as a newline or a tab)',
+  dot: "has a '.' component; remove it",
+  dot_dot: "has a '..' component and could escape the job's directory",
+  name_too_long: `has a component longer than ${nameBytesMax} bytes`,
+  backslash: 'contains a backslash',
+  control: 'contains a control character (such as a newline or a tab)',
   ill_formed: 'is not well-formed Unicode',
-  reserved: `starts with '${reservedName}', which belongs to gridnode`,
+  reserved: `starts with '${reservedName}', which is reserved for gridnode`,
 }
 
-/** [STAGE-2] */
+/** [STAGE-2] Validates the file count, paths, chunks and links of a manifest. */
 function checkManifest(manifest: Manifest): Outcome<Manifest, StageRefusal> {
   const { files, directories, links = [] } = manifest
-  // Links need room for the attributes file.
+  // Links require one more entry, for the attributes file.
   const count = files.length + directories.length + Math.min(1, links.length)
   if (count > limits.filesPerManifest) {
     return tooMany('files and directories', count, limits.filesPerManifest)
@@ -391,7 +396,8 @@ function checkPaths(
 ): StageRefusal | undefined {
   const refusal = checkOrder(files) ?? checkOrder(directories)
   if (refusal) return refusal
-  // [STAGE-5] In this order all paths below a path follow it at once, so neighbours are compared.
+  // [STAGE-5] In this order a path's descendants directly follow it, so comparing neighbors
+  // suffices.
   const all = directories.length === 0 ? files : [...files, ...directories].toSorted(comparePaths)
   for (let i = 1; i < all.length; i++) {
     const above = all[i - 1] ?? ''
@@ -403,7 +409,7 @@ function checkPaths(
   return undefined
 }
 
-/** [STAGE-7] */
+/** [STAGE-7] Checks that chunk counts and lengths are consistent with the file sizes. */
 function checkChunks(files: readonly ManifestFile[]): StageRefusal | undefined {
   const lengths = new Map<Hash, number>()
   for (const { path, sizeBytes, chunks } of files) {
@@ -426,7 +432,7 @@ function decodeBytes(bytes: Uint8Array, bytesMax: number): Outcome<unknown, Stag
   try {
     content = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes)
   } catch {
-    return refuse({ reason: 'malformed', detail: 'not UTF-8' })
+    return refuse({ reason: 'malformed', detail: 'not valid UTF-8' })
   }
   return decode(content, { bytesMax })
 }

@@ -1,25 +1,25 @@
-// Checks whether a site can run a task at all: nodes, graphics processors, licences and abilities
-// of its scheduler, beside cores and memory. The home checks a site's offer, and the host itself.
-// So a lack is found before there is a contract.
+// Checks whether a site can ever run a task: cores, memory, nodes, GPUs, licenses and scheduler
+// capabilities. The home checks the site's offer and the host checks its own resources, so a
+// mismatch is detected before there is a contract.
 //
-// Reasons, in order of precedence: cores [NEED-1], memory [NEED-2], ability [NEED-3], nodes
-// [NEED-4], gpus [NEED-5], licences [NEED-6]. What no task can have together [NEED-8] comes after
-// the walltime.
+// Reasons, in order of precedence: `cores` [NEED-1], `memory` [NEED-2], `ability` [NEED-3], `nodes`
+// [NEED-4], `gpus` [NEED-5], `licences` [NEED-6]. Unavailable combinations [NEED-8] are checked
+// after the walltime.
 
 import { ok, refuse, type Outcome } from '../../base/outcome.ts'
 import { integer, list, oneOf, optional, record, text, type Shaped } from '../../base/shape.ts'
 import { formatBytes, formatDuration } from '../../base/units.ts'
 
-/** Abilities of a scheduler, as it is set up at a site. */
+/** Capabilities of a scheduler, as configured at a site. */
 export const abilityNames = [
-  /** Tasks may take several nodes of one kind, or of several kinds. */
+  /** Tasks may span several nodes of one kind (`nodes`) or of several kinds (`chunks`). */
   'nodes',
   'chunks',
   'gpus',
   'licences',
-  /** A task sees its directory under another path. */
+  /** A task can see its directory at a different path. */
   'seen_at',
-  /** Tasks run under accounts of their owners, by the site's map. */
+  /** Tasks run under their owners' accounts, according to the site's account map. */
   'accounts',
 ] as const
 export type Ability = (typeof abilityNames)[number]
@@ -38,11 +38,12 @@ export const licenseShape = record({
 })
 export type License = Shaped<typeof licenseShape>
 
-/** The needs as a call has them. */
+/** A task's additional resource requirements, as sent in a call for bids. */
 export const needsShape = record({
   /**
-   * nodes, chunks: tasks on several nodes, of one kind and of several kinds. seen_at: a task sees
-   * its directory under another path. accounts: tasks run under accounts of their owners.
+   * Required capabilities. `nodes`, `chunks`: tasks on several nodes of one kind or of several
+   * kinds. `seen_at`: a task sees its directory at a different path. `accounts`: tasks run under
+   * their owners' accounts.
    */
   abilities: list(oneOf(...abilityNames), { max: abilityNames.length }),
   chunks: optional(list(chunkShape, { min: 1, max: 16 })),
@@ -51,7 +52,7 @@ export const needsShape = record({
 })
 export type Needs = Shaped<typeof needsShape>
 
-/** The part of a job document that counts here. */
+/** The fields of a job document that request resources. */
 export interface Asking {
   readonly cores: number
   readonly memory_mib: number
@@ -61,7 +62,7 @@ export interface Asking {
   readonly seen_at?: string
 }
 
-/** Undefined for most jobs: they need only cores, memory and time. */
+/** Returns undefined for a job that needs only cores, memory and time, as most do. */
 export function needsOf(job: Asking): Needs | undefined {
   const { chunks, gpus = 0, licences = [] } = job
   const abilities: Ability[] = []
@@ -75,7 +76,7 @@ export function needsOf(job: Asking): Needs | undefined {
   return { abilities, ...(several && { chunks }), gpus, licences }
 }
 
-/** [NEED-7] Why the sums of a job's chunks are not what it asks for; undefined: they are. */
+/** [NEED-7] Checks that a job's chunks add up to its totals. Returns the error, if any. */
 export function chunkFault(job: Asking): string | undefined {
   if (!job.chunks) return undefined
   let [cores, memoryMib, gpus] = [0, 0, 0]
@@ -87,11 +88,11 @@ export function chunkFault(job: Asking): string | undefined {
   const same = cores === job.cores && memoryMib === job.memory_mib && gpus === (job.gpus ?? 0)
   return same
     ? undefined
-    : `the chunks are ${cores} cores, ${memoryMib} MiB and ${gpus} ` +
-        `graphics processors, the job says ${job.cores}, ${job.memory_mib} and ${job.gpus ?? 0}`
+    : `the chunks total ${cores} cores, ${memoryMib} MiB and ${gpus} GPUs, but the job ` +
+        `requests ${job.cores}, ${job.memory_mib} and ${job.gpus ?? 0}`
 }
 
-/** What one task can have together. */
+/** A largest combination of resources that is available to one task. */
 export const largestShape = record({
   cores: integer({ min: 1, max: Number.MAX_SAFE_INTEGER }),
   memory_mib: integer({ min: 1, max: Number.MAX_SAFE_INTEGER }),
@@ -100,7 +101,7 @@ export const largestShape = record({
 export type LargestTask = Shaped<typeof largestShape>
 export const largestMax = 16
 
-/** What a site has, by its offer or by the host's own knowledge. */
+/** A site's resources, according to its offer or the host's own data. */
 export interface Holdings {
   readonly coresTotal: number
   readonly coresPerTaskMax: number
@@ -109,7 +110,7 @@ export interface Holdings {
   readonly gpusTotal: number
   readonly abilities: readonly string[]
   readonly licences: readonly License[]
-  /** Where one queue has the largest nodes, another the longest walltime; absent: one has all. */
+  /** Present if no single queue offers both the largest nodes and the longest walltime. */
   readonly largest?: readonly LargestTask[]
 }
 
@@ -119,15 +120,15 @@ export interface Lack {
 }
 
 const abilityTexts: Readonly<Record<Ability, string>> = {
-  nodes: 'give a task several nodes',
-  chunks: 'give a task nodes of several kinds',
-  gpus: 'give a task graphics processors',
-  licences: 'count licences',
-  seen_at: 'show a task its directory where it was submitted from',
-  accounts: 'run tasks under accounts of their own',
+  nodes: 'run multi-node tasks',
+  chunks: 'run tasks on heterogeneous nodes',
+  gpus: 'allocate GPUs',
+  licences: 'track licenses',
+  seen_at: "mount a task's directory at its submission path",
+  accounts: 'run tasks under per-user accounts',
 }
 
-/** Why no task of this size can ever run at the site: the first reason that applies. */
+/** Checks whether the site can ever run a task of this size. Returns the first reason why not. */
 export function lackOf(
   task: { readonly cores: number; readonly memory_mib: number; readonly needs?: Needs | undefined },
   site: Holdings,
@@ -135,43 +136,47 @@ export function lackOf(
   const { needs } = task
   const no = (reason: Lack['reason'], detail: string): Outcome<never, Lack> =>
     refuse({ reason, detail })
-  // Each piece has to fit into one node.
+  // Each piece must fit on one node.
   const pieces = needs?.chunks ?? [{ ...task, nodes: 1, gpus: needs?.gpus ?? 0 }]
   for (const piece of pieces) {
-    const where = needs?.chunks === undefined ? 'a task wants' : 'a task wants nodes of'
+    const where = needs?.chunks === undefined ? 'a task requests' : 'a task requests nodes with'
     if (piece.cores > site.coresPerTaskMax) {
-      const most = site.coresPerTaskMax
-      return no('cores', `${where} ${coresText(piece.cores)}, the site has at most ${most}`)
+      const max = site.coresPerTaskMax
+      return no('cores', `${where} ${coresText(piece.cores)}, but the site has at most ${max}`)
     }
     if (piece.memory_mib > site.memoryMibPerTaskMax) {
-      const [wanted, most] = [piece.memory_mib, site.memoryMibPerTaskMax].map(mib)
-      return no('memory', `${where} ${wanted}, the site has at most ${most}`)
+      const [requested, max] = [piece.memory_mib, site.memoryMibPerTaskMax].map(mib)
+      return no('memory', `${where} ${requested}, but the site has at most ${max}`)
     }
   }
   if (task.cores > site.coresTotal) {
-    return no('cores', `a task wants ${coresText(task.cores)}, the site has ${site.coresTotal}`)
+    return no(
+      'cores',
+      `a task requests ${coresText(task.cores)}, but the site has ${site.coresTotal}`,
+    )
   }
   if (!needs) return ok(undefined)
   const lacking = needs.abilities.find((ability) => !site.abilities.includes(ability))
   if (lacking) return no('ability', `the site cannot ${abilityTexts[lacking]}`)
   const nodes = pieces.reduce((sum, piece) => sum + piece.nodes, 0)
   if (needs.chunks && nodes > site.nodesTotal) {
-    return no('nodes', `a task wants ${nodes} nodes, the site has ${site.nodesTotal}`)
+    return no('nodes', `a task requests ${nodes} nodes, but the site has ${site.nodesTotal}`)
   }
   if (needs.gpus > site.gpusTotal) {
-    const detail = `a task wants ${needs.gpus} graphics processors, the site has ${site.gpusTotal}`
+    const detail = `a task requests ${needs.gpus} GPUs, but the site has ${site.gpusTotal}`
     return no('gpus', detail)
   }
   for (const { name, count } of needs.licences) {
     const has = site.licences.find((license) => license.name === name)?.count ?? 0
-    if (count > has) return no('licences', `a task wants ${count} of ${name}, the site has ${has}`)
+    if (count > has)
+      return no('licences', `a task requests ${count} of license ${name}, but the site has ${has}`)
   }
   return ok(undefined)
 }
 
 /**
- * [NEED-8] Why no task can have all of this at once, though each of it is there: no node has as
- * many cores and as much memory, or the queue that has ends its tasks sooner.
+ * [NEED-8] Checks that the resources are available in combination. This fails if no node has both
+ * the cores and the memory, or if the queues with such nodes have a shorter walltime limit.
  */
 export function misfitOf(
   task: {
@@ -189,11 +194,11 @@ export function misfitOf(
     if (nodes.length === 0) {
       return refuse({ reason: 'memory', detail: `no node has both ${both}` })
     }
-    const most = Math.max(...nodes.map((one) => one.walltime_seconds))
-    if (task.walltime_seconds > most) {
+    const max = Math.max(...nodes.map((one) => one.walltime_seconds))
+    if (task.walltime_seconds > max) {
       const detail =
-        `a task wants ${formatDuration(task.walltime_seconds)}, ` +
-        `one with ${both} may run for ${formatDuration(most)}`
+        `a task requests ${formatDuration(task.walltime_seconds)}, but the limit for ${both} ` +
+        `is ${formatDuration(max)}`
       return refuse({ reason: 'walltime', detail })
     }
   }

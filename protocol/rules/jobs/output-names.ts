@@ -1,8 +1,8 @@
 // Defines the default output pattern, which selects the new and changed files of a task.
 
 /**
- * [STAGE-10] The output pattern for new and changed files. To released sites it means the same as
- * `**`, so they return the unchanged inputs as well.
+ * [STAGE-10] The output pattern for new and changed files. Released sites treat it as `**`, so they
+ * also return the unchanged inputs.
  */
 export const changedFilesPattern = '**/**'
 
@@ -10,7 +10,7 @@ export function returnsChangedFiles({ outputs }: { readonly outputs: readonly st
   return outputs.length === 1 && outputs[0] === changedFilesPattern
 }
 
-/** The output patterns of a job as a user reads them. */
+/** Formats a job's output patterns for display. */
 export function outputsText(outputs: readonly string[]): string {
   return returnsChangedFiles({ outputs }) ? 'new and changed files' : outputs.join(' ')
 }

@@ -1,7 +1,7 @@
-// Decides in which files a task's standard output and error are put: by the owner's pattern, in the
-// syntax of each scheduler, or by the scheduler's default.
+// Determines the files for a task's standard output and error, from the owner's pattern in the
+// syntax of the job's scheduler dialect, or from that scheduler's default.
 //
-// Invariant: a path that is answered is relative and does not leave its directory.
+// Invariant: a returned path is relative and does not escape its directory.
 
 import { decimalOf } from '../../base/decimal-id.ts'
 import type { Dialect } from './job.ts'
@@ -13,7 +13,7 @@ export interface StreamFacts {
   readonly name: string
   readonly user: string
   readonly array: boolean
-  /** Patterns; '' = by default. */
+  /** Filename patterns; '' selects the default. */
   readonly out: string
   readonly error: string
   readonly join: boolean
@@ -22,7 +22,7 @@ export interface StreamFacts {
 type Facts = Omit<StreamFacts, 'out' | 'error' | 'join'>
 
 export interface StreamPaths {
-  /** Undefined: it is thrown away, as with /dev/null. */
+  /** Undefined if the output is discarded, as with /dev/null. */
   readonly out: string | undefined
   /** The same as `out` when both go to one file. */
   readonly error: string | undefined
@@ -30,38 +30,38 @@ export interface StreamPaths {
 
 export interface TaskPlace {
   readonly task: number
-  /** The site where it ran. */
+  /** The site where the task ran. */
   readonly site: string
 }
 
 /** @param isDirectory whether a relative path is an existing directory */
 export function streamPaths(
   facts: StreamFacts,
-  place: TaskPlace,
+  location: TaskPlace,
   isDirectory: (path: string) => boolean = () => false,
 ): StreamPaths {
   const names = defaults(facts)
-  const settle = (pattern: string, name: string): string | undefined => {
-    const expanded = expandPattern(facts, place, pattern)
+  const resolve = (pattern: string, name: string): string | undefined => {
+    const expanded = expandPattern(facts, location, pattern)
     if (expanded === '/dev/null') return undefined
-    const path = inside(expanded)
+    const path = confine(expanded)
     const named = { ...facts, name: facts.name.replaceAll('/', '_') }
-    const own = inside(expandPattern(named, place, name)) || 'stdout'
+    const own = confine(expandPattern(named, location, name)) || 'stdout'
     if (path === '') return own
     return expanded.endsWith('/') || isDirectory(path) ? `${path}/${own}` : path
   }
-  const out = settle(facts.out === '' ? names.out : facts.out, names.out)
+  const out = resolve(facts.out === '' ? names.out : facts.out, names.out)
   if (joins(facts)) return { out, error: out }
-  return { out, error: settle(facts.error === '' ? names.error : facts.error, names.error) }
+  return { out, error: resolve(facts.error === '' ? names.error : facts.error, names.error) }
 }
 
-/** Whether the paths depend on the site that runs a task. */
+/** Checks whether the paths depend on the site that runs a task. */
 export function namesSite(facts: StreamFacts): boolean {
   const [a, b] = ['a', 'b'].map((site) => streamPaths(facts, { task: 0, site }))
   return a!.out !== b!.out || a!.error !== b!.error
 }
 
-/** Slurm and LSF put errors into the output's file unless another file is named. */
+/** Slurm and LSF write standard error to the output file unless another file is specified. */
 function joins({ dialect, out, error, join }: StreamFacts): boolean {
   if (join) return true
   if (dialect === 'slurm') return error === '' || error === out
@@ -89,33 +89,35 @@ function named(name: string, id: string, tail: string): { out: string; error: st
   return { out: `${name}.o$GN_${id}${tail}`, error: `${name}.e$GN_${id}${tail}` }
 }
 
-/** A pattern that expands to `text` in every dialect. Most have no escapes of their own. */
+/** Escapes `text` so that it expands to itself in every dialect. Most have no escape syntax. */
 export function literalPattern(text: string): string {
   return text.replaceAll(/[$%\\^]/g, (special) => `$GN_X${special.charCodeAt(0).toString(16)}`)
 }
 
-/** Replaces the variables in a pattern of the dialect. */
-export function expandPattern(facts: Facts, place: TaskPlace, pattern: string): string {
-  return expandDialect(facts, place, pattern).replaceAll(
+/** Expands the variables in a pattern of the job's dialect. */
+export function expandPattern(facts: Facts, location: TaskPlace, pattern: string): string {
+  return expandDialect(facts, location, pattern).replaceAll(
     /\$GN_X(24|25|5c|5e)/g,
     (_, code: string) => String.fromCharCode(Number.parseInt(code, 16)),
   )
 }
 
-function expandDialect(facts: Facts, place: TaskPlace, pattern: string): string {
+function expandDialect(facts: Facts, location: TaskPlace, pattern: string): string {
   switch (facts.dialect) {
     case 'slurm':
-      return expandSlurm(facts, place, pattern)
+      return expandSlurm(facts, location, pattern)
     case 'lsf':
       return pattern
         .replaceAll('%J', decimalOf(facts.job))
-        .replaceAll('%I', facts.array ? String(place.task) : '0')
+        .replaceAll('%I', facts.array ? String(location.task) : '0')
     default:
-      return expandVariables(facts, place, pattern)
+      return expandVariables(facts, location, pattern)
   }
 }
 
-/** Slurm: `%j` and the like, with a width as in `%4a`. A backslash turns this off. */
+/**
+ * Expands Slurm symbols such as `%j`, with an optional width (`%4a`). A backslash disables this.
+ */
 function expandSlurm(
   { job, name, user, array }: Facts,
   { task, site }: TaskPlace,
@@ -123,7 +125,7 @@ function expandSlurm(
 ): string {
   if (pattern.includes('\\')) return pattern.replaceAll('\\', '')
   const id = decimalOf(job)
-  // In Slurm each task of an array has a job id of its own, so a name with only `%j` differs.
+  // In Slurm each array task has its own job id, so `%j` alone must yield distinct names.
   const own = array && !/%[0-9]{0,2}a/.test(pattern) ? `${id}_${task}` : id
   const values: ReadonlyMap<string, string> = new Map([
     ['%', '%'],
@@ -145,7 +147,7 @@ function expandSlurm(
   })
 }
 
-/** PBS and Grid Engine: `$NAME`, `${NAME}` and `^array_index^`. */
+/** Expands the PBS and Grid Engine forms `$NAME`, `${NAME}` and `^array_index^`. */
 function expandVariables(
   { job, name, user, array, dialect }: Facts,
   { task, site }: TaskPlace,
@@ -183,10 +185,8 @@ function expandVariables(
     )
 }
 
-/**
- * Makes a path relative, without `..`. If it would leave the directory, only its last part stays.
- */
-function inside(path: string): string {
+/** Confines a path to its directory. A path that would escape is reduced to its last component. */
+function confine(path: string): string {
   const parts = path.split('/').filter((part) => part !== '' && part !== '.')
   const leaves = path.startsWith('/') || path.startsWith('~') || parts.includes('..')
   const kept = leaves ? parts.slice(-1).filter((part) => part !== '..' && part !== '~') : parts

@@ -1,6 +1,6 @@
-// Matches files against a job's output patterns. Matching goes down name by name, so a walk can
-// leave out directories in which nothing can match. It never backtracks over names, so its work is
-// bounded.
+// Matches files against a job's output patterns. Matching proceeds one path component at a time, so
+// a directory walk can prune subtrees in which nothing can match. It never backtracks across
+// components, so its cost is bounded.
 
 import { ok, refuse, type Outcome } from '../../base/outcome.ts'
 import { pathFault, type StageRefusal } from './manifest.ts'
@@ -8,18 +8,19 @@ import { pathFault, type StageRefusal } from './manifest.ts'
 export const outputPatternsMax = 256
 export const outputPatternBytesMax = 16 * 1024
 
-/** A checked output pattern [STAGE-8]; `names` without the trailing '/'. */
+/** A validated output pattern [STAGE-8]; `names` are its components without the trailing '/'. */
 export interface OutputPattern {
   readonly text: string
   readonly names: readonly string[]
-  /** The pattern ended in '/': it matches the content of a directory, and no file of that name. */
+  /** The pattern ended in '/', so it matches a directory's contents but not a file of that name. */
   readonly directoryOnly: boolean
 }
 
 /**
- * Patterns begin at the job's directory. In a name '*' matches any characters and '?' one. A name
- * '**' matches any number of names, also none. A directory that matches is taken with all its
- * content. There are no classes and no escapes, and a leading dot is a character like others.
+ * Parses output patterns, which are relative to the job's directory. Within a component, '*'
+ * matches any string and '?' one character. The component '**' matches zero or more components. A
+ * matching directory is included recursively. There are no character classes or escapes, and a
+ * leading dot is not special.
  */
 export function parseOutputPatterns(
   texts: readonly string[],
@@ -42,8 +43,8 @@ export function parseOutputPatterns(
 }
 
 /**
- * The state of the match on the way down to a directory: for each pattern a set of positions in its
- * names. Position n of n names: this directory has matched. Position n + 1: one above it has.
+ * The match state at a directory: for each pattern, a set of positions in its n components.
+ * Position n means that this directory matched, and n + 1 that an ancestor matched.
  */
 export type MatchState = readonly (readonly number[])[]
 
@@ -51,44 +52,44 @@ export function matchAtRoot(patterns: readonly OutputPattern[]): MatchState {
   return patterns.map((pattern) => closure(pattern.names, [0]))
 }
 
-/** The state one name further down: at most |name| × |pattern| steps a pattern. */
+/** Advances the state by one component, in at most |name| × |pattern| steps per pattern. */
 export function enterName(
   patterns: readonly OutputPattern[],
-  standing: MatchState,
+  state: MatchState,
   name: string,
 ): MatchState {
   return patterns.map(({ names }, index) => {
     const next: number[] = []
-    for (const position of standing[index] ?? []) {
+    for (const position of state[index] ?? []) {
       if (position >= names.length) return [names.length + 1]
-      const wanted = names[position] ?? ''
-      if (wanted === '**') next.push(position)
-      else if (matchName(wanted, name)) next.push(position + 1)
+      const expected = names[position] ?? ''
+      if (expected === '**') next.push(position)
+      else if (matchName(expected, name)) next.push(position + 1)
     }
     return closure(names, next)
   })
 }
 
-/** Whether nothing at or below this directory can match any more. */
-export function isHopeless(standing: MatchState): boolean {
-  return standing.every((positions) => positions.length === 0)
+/** Checks whether nothing at or below this directory can match. */
+export function isHopeless(state: MatchState): boolean {
+  return state.every((positions) => positions.length === 0)
 }
 
-/** Indices of the patterns that match here. */
+/** Returns the indexes of the patterns that match in this state. */
 export function takenBy(
   patterns: readonly OutputPattern[],
-  standing: MatchState,
+  state: MatchState,
   kind: 'file' | 'directory',
 ): number[] {
   const taken: number[] = []
   patterns.forEach(({ names, directoryOnly }, index) => {
-    const least = kind === 'file' && directoryOnly ? names.length + 1 : names.length
-    if (standing[index]?.some((position) => position >= least)) taken.push(index)
+    const min = kind === 'file' && directoryOnly ? names.length + 1 : names.length
+    if (state[index]?.some((position) => position >= min)) taken.push(index)
   })
   return taken
 }
 
-/** The paths that the patterns match, in the order given, and the patterns that match nothing. */
+/** Returns the matching paths in their given order, and the patterns without a match. */
 export function matchOutputs(
   patterns: readonly OutputPattern[],
   tree: { readonly files: readonly string[]; readonly directories: readonly string[] },
@@ -97,9 +98,9 @@ export function matchOutputs(
   const taken =
     (kind: 'file' | 'directory') =>
     (path: string): boolean => {
-      let standing = matchAtRoot(patterns)
-      for (const name of path.split('/')) standing = enterName(patterns, standing, name)
-      const by = takenBy(patterns, standing, kind)
+      let state = matchAtRoot(patterns)
+      for (const name of path.split('/')) state = enterName(patterns, state, name)
+      const by = takenBy(patterns, state, kind)
       for (const index of by) used.add(index)
       return by.length > 0
     }
@@ -110,8 +111,8 @@ export function matchOutputs(
 }
 
 /**
- * Whether `pattern` ('*' and '?') matches the whole `name`. After a mismatch only the last '*'
- * grows, so there are at most |name| × |pattern| steps.
+ * Checks whether `pattern` ('*' and '?') matches all of `name`. On a mismatch only the last '*' is
+ * extended, so there are at most |name| × |pattern| steps.
  */
 export function matchName(pattern: string, name: string): boolean {
   let at = 0
@@ -119,14 +120,14 @@ export function matchName(pattern: string, name: string): boolean {
   let star = -1
   let starTook = 0
   while (to < name.length) {
-    const wanted = pattern[at]
-    if (wanted === '*') {
+    const expected = pattern[at]
+    if (expected === '*') {
       star = at++
       starTook = to
-    } else if (wanted === '?') {
+    } else if (expected === '?') {
       to += (name.codePointAt(to) ?? 0) > 0xffff ? 2 : 1
       at++
-    } else if (wanted !== undefined && wanted === name[to]) {
+    } else if (expected !== undefined && expected === name[to]) {
       to++
       at++
     } else if (star >= 0) {

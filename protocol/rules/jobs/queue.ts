@@ -1,5 +1,5 @@
-// Decides by the queues of a home who may submit a job, how many of its tasks may be placed and
-// when, and which job goes first. Queues are for the home's own users; other sites do not see them.
+// Applies the queue rules of a home: who may submit a job, when and how many of its tasks may be
+// placed, and job priority. Queues apply only to the home's users; other sites do not see them.
 //
 // Refusals at submission, in order of precedence: queue_unknown [QUEUE-1], queue_access [QUEUE-2],
 // queue_size [QUEUE-3], queue_full [QUEUE-4].
@@ -11,35 +11,35 @@ import type { Wait } from './wait-reason.ts'
 
 export interface QueueRule {
   readonly name: string
-  /** Users, `project:NAME` or `*`; `-` in front excludes them. The first that matches counts. */
+  /** Users, `project:NAME` or `*`; a leading `-` denies access. The first match applies. */
   readonly access: readonly string[]
   readonly priority: number
-  /** Open jobs, in all and of one user. 0 = no limit, here and below. */
+  /** Maximum open jobs, in total and per user. 0 means unlimited, here and below. */
   readonly jobs: number
   readonly jobsPerUser: number
-  /** Tasks at hosts, in all and of one user. */
+  /** Maximum placed tasks, in total and per user. */
   readonly tasks: number
   readonly tasksPerUser: number
-  /** The most that one job may ask for. */
+  /** Limits on the size of one job. */
   readonly tasksPerJob: number
   readonly coresPerTask: number
   readonly walltimeSeconds: number
-  /** When tasks are placed; empty = always. */
+  /** Hours during which tasks are placed; empty means always. */
   readonly hours: readonly Span[]
 }
 
 export interface QueueRules extends Zone {
-  /** The queue of jobs that name none. */
+  /** The default queue. */
   readonly byDefault: string
   readonly queues: readonly QueueRule[]
-  /** Points of single users. */
+  /** Priority points of individual users. */
   readonly owners: ReadonlyMap<string, number>
-  /** Points for each hour that a job waits, for at most a week. */
+  /** Points for each hour that a job has waited, up to one week. */
   readonly agePoints: number
-  /** Points that an owner loses who has used everything lately. */
+  /** Fair-share penalty for an owner who accounts for all recent usage. */
   readonly fairPoints: number
   readonly fairHalfLifeSeconds: number
-  /** 0 = no job is urgent. */
+  /** Points from which a job is urgent; 0 disables urgency. */
   readonly urgent: number
   readonly urgentSeconds: number
 }
@@ -52,10 +52,10 @@ export interface QueueAsk {
   readonly walltime_seconds: number
 }
 
-/** How full a queue is. */
+/** Current usage of a queue. */
 export interface QueueUse {
   readonly jobs: number
-  /** Tasks that a host has and that have not ended. */
+  /** Number of unfinished tasks that are placed at hosts. */
   readonly tasks: number
 }
 
@@ -74,7 +74,7 @@ export function queueOf(
   return rules.queues.find((one) => one.name === name)
 }
 
-/** Whether the queue takes a new job. */
+/** Checks whether the queue admits a new job. */
 export function admitted(
   rules: QueueRules,
   job: QueueAsk,
@@ -87,25 +87,33 @@ export function admitted(
     const names = rules.queues.map(({ name }) => name).join(', ')
     return no(
       'queue_unknown',
-      `this site has no queue ${job.queue ?? rules.byDefault}; ` + `it has ${names}`,
+      `queue ${job.queue ?? rules.byDefault} does not exist at this site; available queues: ` +
+        `${names}`,
     )
   }
-  if (!mayUse(queue, job)) return no('queue_access', `${job.user} may not use queue ${queue.name}`)
-  const asked: readonly (readonly [string, number, number])[] = [
+  if (!mayUse(queue, job))
+    return no('queue_access', `user ${job.user} has no access to queue ${queue.name}`)
+  const checks: readonly (readonly [string, number, number])[] = [
     ['tasks', size.tasks, queue.tasksPerJob],
-    ['cores a task', job.cores, queue.coresPerTask],
+    ['cores per task', job.cores, queue.coresPerTask],
     ['seconds', job.walltime_seconds, queue.walltimeSeconds],
   ]
-  for (const [what, came, most] of asked) {
-    if (most === 0 || came <= most) continue
-    return no('queue_size', `a job of queue ${queue.name} has at most ${most} ${what}, got ${came}`)
+  for (const [what, requested, max] of checks) {
+    if (max === 0 || requested <= max) continue
+    return no(
+      'queue_size',
+      `queue ${queue.name} limits a job to ${max} ${what}; requested ${requested}`,
+    )
   }
   if (queue.jobs > 0 && size.all.jobs >= queue.jobs) {
-    return no('queue_full', `queue ${queue.name} has ${size.all.jobs} open jobs, its most`)
+    return no(
+      'queue_full',
+      `queue ${queue.name} has reached its job limit (${size.all.jobs} open jobs)`,
+    )
   }
   if (queue.jobsPerUser > 0 && size.user.jobs >= queue.jobsPerUser) {
     const has = `${job.user} has ${size.user.jobs} open jobs in queue ${queue.name}`
-    return no('queue_full', `${has}, the most that one user may have`)
+    return no('queue_full', `${has} and has reached the per-user limit`)
   }
   return ok(queue)
 }
@@ -127,12 +135,14 @@ function mayUse(queue: QueueRule, { user, project = '' }: QueueAsk): boolean {
 
 export interface QueueRoom {
   readonly tasks: number
-  /** Why there is no room, and until when at least, if that is known. */
+  /** Why no task can be placed; `wait` gives the earliest time, if known. */
   readonly why: string
   readonly wait?: Wait
 }
 
-/** [QUEUE-5] How many more tasks of a job may be placed now; `most` where there is no limit. */
+/**
+ * [QUEUE-5] Returns how many more tasks of a job may be placed now, capped by the caller's limit.
+ */
 export function roomIn(
   rules: QueueRules,
   queue: QueueRule,
@@ -142,7 +152,7 @@ export function roomIn(
   const opens = opensAt(queue.hours, nowMs, rules)
   if (opens > nowMs) {
     const wait = { reason: 'queue_closed', untilEpochMs: opens } as const
-    return { tasks: 0, why: `queue ${queue.name} is closed at this hour`, wait }
+    return { tasks: 0, why: `queue ${queue.name} is currently closed`, wait }
   }
   const left = queue.tasks === 0 ? most : queue.tasks - use.all.tasks
   const own = queue.tasksPerUser === 0 ? most : queue.tasksPerUser - use.own.tasks
@@ -150,40 +160,41 @@ export function roomIn(
   if (tasks > 0) return { tasks, why: '' }
   const why =
     left <= 0
-      ? `queue ${queue.name} has ${use.all.tasks} tasks under way, its most`
-      : `${use.user} has ${use.own.tasks} tasks of queue ${queue.name} under way, a user's most`
+      ? `queue ${queue.name} has reached its task limit (${use.all.tasks} active)`
+      : `${use.user} has reached the per-user task limit of queue ${queue.name} ` +
+        `(${use.own.tasks} active)`
   return { tasks: 0, why, wait: { reason: left <= 0 ? 'queue_limit' : 'queue_user_limit' } }
 }
 
 export interface Ranking {
   readonly user: string
   readonly submittedEpochMs: number
-  /** The priority that the owner gave, or 1,024. */
+  /** The priority that the owner set, or 1,024. */
   readonly priority: number
-  /** The owner's share of all recent use, in thousandths. */
+  /** The owner's share of all recent usage, in thousandths. */
   readonly usedPermille: number
 }
 
 const hourMs = 3_600_000
 const ageHoursMax = 7 * 24
 
-/** The points of queue and owner. Only these can make a job urgent. */
+/** Returns the points of the queue and the owner. Only these can make a job urgent. */
 export function basePoints(rules: QueueRules, queue: QueueRule, user: string): number {
   return queue.priority + (rules.owners.get(user) ?? 0)
 }
 
-/** What the points of a job come from. */
+/** The components of a job's priority points. */
 export interface PointParts {
   readonly queue: number
   readonly owner: number
   readonly waited: number
-  /** What the owner gave more or less than usual. */
+  /** The job's priority relative to the default. */
   readonly priority: number
-  /** Lost for what the owner has used lately. */
+  /** Penalty for the owner's recent usage. */
   readonly used: number
 }
 
-/** [QUEUE-6] */
+/** [QUEUE-6] Computes the components of a job's priority points. */
 export function pointParts(
   rules: QueueRules,
   queue: QueueRule,
@@ -205,17 +216,17 @@ export function pointsOf({ queue, owner, waited, priority, used }: PointParts): 
 }
 
 export interface Used {
-  /** Core-seconds, as they count at `atEpochMs`. */
+  /** Decayed core-seconds as of `atEpochMs`. */
   readonly coreSeconds: number
   readonly atEpochMs: number
 }
 
-/** Halves the value after each half-life. */
+/** Returns the decayed usage, which halves with each half-life. */
 export function faded(used: Used, nowMs: number, halfLifeSeconds: number): number {
   const halfLives = Math.max(0, nowMs - used.atEpochMs) / (halfLifeSeconds * 1_000)
   if (halfLives > 60) return 0
   const whole = Math.floor(halfLives)
   const halved = used.coreSeconds / 2 ** whole
-  // A straight line between two half-lives gives the same result on every machine.
+  // Linear interpolation between half-lives gives the same result on every machine.
   return Math.floor(halved * (1 - (halfLives - whole) / 2))
 }

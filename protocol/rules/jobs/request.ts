@@ -1,6 +1,6 @@
-// Signs and checks a request about a submitted job. It is a note of kind `request` under the
-// owner's key. It names its home, the site that may pass it on, and a nonce. So a site that passes
-// it on can neither use it elsewhere nor repeat it.
+// Signs and verifies requests about a submitted job. A request is a note of kind `request`, signed
+// with the owner's key. It names the home, the site that may forward it, and a nonce, so the
+// forwarding site can neither redirect nor replay it.
 
 import { fromHex } from '../../base/crypto.ts'
 import { parseSealed, seal, verifySealed } from '../../base/envelope.ts'
@@ -25,7 +25,7 @@ import {
 import { constraintFields } from './constraints.ts'
 import { afterShape, userSignerName } from './job.ts'
 
-/** Verbs that change a job, and then those that only read. */
+/** Actions that modify a job, followed by read-only queries. */
 export const verbs = [
   'hold',
   'release',
@@ -38,10 +38,10 @@ export const verbs = [
   'cancel',
 ] as const
 export const looks = ['locate', 'list', 'status', 'why', 'logs', 'fetch', 'peek', 'exec'] as const
-/** Of the user's own keys at the home [NAME-3], not of a job. */
+/** Actions on the user's keys at the home [NAME-3] rather than on a job. */
 export const userVerbs = ['account', 'claim'] as const
 
-/** Signals, without SIG. */
+/** Signal names, without the SIG prefix. */
 export const signalNames = [
   'HUP',
   'INT',
@@ -70,13 +70,13 @@ export const changeShape = record({
   budget: optional(amount()),
   tasks_at_once: optional(integer({ min: 0, max: limits.tasksPerJob })),
   begin_ms: optional(integer({ min: 0, max: Number.MAX_SAFE_INTEGER })),
-  /** Empty: the job waits for no other job any more. */
+  /** An empty list removes all dependencies. */
   after: optional(list(afterShape, { max: 256 })),
   after_any: optional(integer({ min: 0, max: 1 })),
   queue: optional(text({ bytesMax: 63, pattern: /^[A-Za-z0-9._-]{1,63}$/ })),
   requirements: optional(text({ bytesMax: 4_096 })),
   sites: optional(list(siteName(), { max: 64 })),
-  /** The tree of the inputs, and its size. */
+  /** The tree hash of the inputs, and their size. */
   inputs: optional(hex({ bytes: 32 })),
   inputs_bytes: optional(integer({ min: 0, max: Number.MAX_SAFE_INTEGER })),
   ...constraintFields,
@@ -84,62 +84,63 @@ export const changeShape = record({
 export type JobChange = Shaped<typeof changeShape>
 
 /**
- * A process beside a running task. The first request of a session starts it, the others feed it.
+ * Runs a process alongside a running task. The first request of a session starts the process; later
+ * requests send its input.
  */
 export const execShape = record({
   session: hex({ bytes: 16 }),
   task: integer({ min: 0, max: limits.taskNumberMax }),
   /** The command and its arguments; empty after the first request. */
   command: list(text({ bytesMax: 4_096 }), { max: 256 }),
-  /** 1: it runs on a terminal of this size. */
+  /** 1: the process runs in a terminal of the given size. */
   terminal: integer({ min: 0, max: 1 }),
   rows: integer({ min: 0, max: 10_000 }),
   columns: integer({ min: 0, max: 10_000 }),
-  /** Bytes for its input, base64, and how many were sent before. */
+  /** Input bytes in base64, and the number of bytes sent before them. */
   input: text({ bytesMax: 96 * 1024, pattern: /^[A-Za-z0-9+/]*={0,2}$/ }),
   before: integer({ min: 0, max: Number.MAX_SAFE_INTEGER }),
-  /** 1: the input ends here. */
+  /** 1: end of input. */
   end: integer({ min: 0, max: 1 }),
-  /** 1: the user has gone, and the process is to end. */
+  /** 1: the user has disconnected, and the process must be terminated. */
   leave: optional(integer({ min: 0, max: 1 })),
 })
 export type Exec = Shaped<typeof execShape>
 
 export const requestShape = record({
   verb: oneOf(...verbs, ...looks, ...userVerbs),
-  /** An id or its beginning; '' to list. */
+  /** A job id or a prefix of one; '' for `list`. */
   job: text({ bytesMax: 12, pattern: /^([0-9a-f]{4,12})?$/ }),
   user: text({ bytesMax: 64, pattern: /^[A-Za-z0-9._-]{1,64}$/ }),
-  /** The key of the user who asks. */
+  /** Public key of the requesting user. */
   key: hex({ bytes: 32 }),
-  /** '' only with `locate`: the home is not known yet. */
+  /** The job's home; '' only for `locate`, when it is not yet known. */
   home: text({ bytesMax: 253 }),
-  /** The site where the request was made, and the only one that may pass it on. */
+  /** The site where the request originated. Only this site may forward it. */
   via: siteName(),
   at: integer({ min: 0, max: Number.MAX_SAFE_INTEGER }),
   nonce: hex({ bytes: 16 }),
-  /** Which tasks, as canonical ranges; absent: all. */
+  /** The selected tasks, as canonical ranges. Default: all. */
   tasks: optional(text({ bytesMax: 16_384 })),
   signal: optional(oneOf(...signalNames)),
-  /** With `move`: the only sites that may run it; empty: any but the present ones. */
+  /** For `move`: the sites that may run the job; empty means any except the current ones. */
   sites: optional(list(siteName(), { max: 64 })),
   change: optional(changeShape),
   exec: optional(execShape),
-  /** With `account`: a key to take back, by its beginning, or one to add. */
+  /** For `account`: a key to revoke, identified by a prefix, or a key to add. */
   keys: optional(
     record({
       remove: optional(text({ bytesMax: 64, pattern: /^[0-9a-f]{4,64}$/ })),
       add: optional(text({ bytesMax: 8_192 })),
     }),
   ),
-  /** With `claim`: a note that says whose the key is, and an SSH key's signature of it. */
+  /** For `claim`: a note that names the key's user (`person`), and an SSH signature of it. */
   claim: optional(
     record({
       person: text({ bytesMax: 4_096 }),
       signature: text({ bytesMax: 16_384 }),
     }),
   ),
-  /** 1: asked as an operator of the home, not as the owner. */
+  /** 1: the user acts as an operator of the home rather than as the owner. */
   operator: optional(integer({ min: 0, max: 1 })),
 })
 export type JobRequest = Shaped<typeof requestShape>
@@ -157,7 +158,7 @@ export function signRequest(request: JobRequest, signer: Signer): string {
   return seal('request', unshape(request), signer).note
 }
 
-/** [ASK-4] The owner's own request, which a host needs before it lets anybody into a task. */
+/** [ASK-4] Verifies the owner's `exec` request, which a host requires for access to a task. */
 export function readExec(
   note: string,
   owner: { readonly key: string; readonly home: SiteName; readonly nowMs: number },
@@ -166,14 +167,14 @@ export function readExec(
   if (!signed.ok) return signed
   const { exec, verb, key, home } = signed.value
   if (verb !== 'exec' || !exec || key !== owner.key || home !== owner.home) {
-    const detail = 'it is not the request of the owner of this job, by its home'
+    const detail = "not an exec request from the job's owner to the job's home"
     return refuse({ reason: 'not_here', detail })
   }
   const late = tooOld(signed.value, owner.nowMs)
   return late ? refuse(late) : ok({ ...signed.value, exec })
 }
 
-/** [ASK-1] Checks everything but the owner of the job. `from` is the site that has sent it. */
+/** [ASK-1] Verifies everything except job ownership. `from` is the site that sent the request. */
 export function readRequest(
   note: string,
   {
@@ -192,7 +193,7 @@ export function readRequest(
   const isHere = request.home === site || (request.home === '' && request.verb === 'locate')
   if (!isHere || request.via !== from) {
     const detail =
-      `it is for ${request.home || 'any site'} by ${request.via}, and came to ` +
+      `the request is for ${request.home || 'any site'} via ${request.via}, but reached ` +
       `${site} from ${from}`
     return refuse({ reason: 'not_here', detail })
   }
@@ -200,7 +201,7 @@ export function readRequest(
   return late ? refuse(late) : signed
 }
 
-/** Reads a request and checks its signature. */
+/** Parses a request and verifies its signature. */
 function readSigned(note: string): Outcome<JobRequest, RequestRefusal> {
   const sealed = parseSealed(note, { bytesMax: requestBytesMax })
   if (!sealed.ok) return refuse({ reason: 'malformed', detail: sealed.refusal.detail })
@@ -218,8 +219,8 @@ function readSigned(note: string): Outcome<JobRequest, RequestRefusal> {
 function tooOld({ at }: JobRequest, nowMs: number): RequestRefusal | undefined {
   if (Math.abs(nowMs - at) <= requestAgeMsMax) return undefined
   const detail =
-    `it was signed at ${at}, our clock says ${nowMs}: at most 10 minutes may lie ` +
-    'between; ask again, and look at the clocks'
+    `request time ${at} differs from the local time ${nowMs} by more than 10 minutes; check ` +
+    'the clocks and try again'
   return { reason: 'too_old', detail }
 }
 

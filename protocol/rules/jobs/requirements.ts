@@ -1,13 +1,13 @@
-// Compiles and evaluates expressions of jobs (CEL, the Common Expression Language) over what a site
-// publishes, such as `cores_total >= 64 && "gcc" in software`. A requirement is true or false; a
-// rank is a number, the larger the better. Only this file uses the library of the language. Texts
-// are ordered as versions are: `kernel >= "2.6.5"`.
+// Compiles and evaluates job expressions in CEL (Common Expression Language) over a site's
+// published attributes, such as `cores_total >= 64 && "gcc" in software`. A requirement is a
+// boolean; a rank is an integer, where higher is better. Only this file uses the CEL library.
+// Strings are compared as versions: `kernel >= "2.6.5"`.
 //
-// Invariants: the same text over the same attributes gives the same answer at every node, in time
-// bounded by the text's length. Hence integers only, no clock, no regular expressions (they can
-// take for ever), no loops over lists, and a fixed set of names, checked when the text is
-// compiled. Refusals in order of precedence: too_long [REQ-1], syntax [REQ-2], forbidden [REQ-3],
-// type [REQ-4].
+// Invariants: an expression yields the same result for the same attributes at every site, in time
+// bounded by its length. Hence there are only integers, no clock, no regular expressions (which can
+// take unbounded time), no loops over lists, and a fixed set of names, checked at compile time.
+// Refusals in order of precedence: too_long [REQ-1], syntax [REQ-2], forbidden [REQ-3], type
+// [REQ-4].
 
 import { Environment } from '@marcbachmann/cel-js'
 import { serialize } from '@marcbachmann/cel-js/serialize'
@@ -17,69 +17,69 @@ import { ok, refuse, type Outcome } from '../../base/outcome.ts'
 import { matchingGpuModel, offeredGpuModels, requiredGpuModel } from './gpu-model.ts'
 import { compareVersions } from './version-order.ts'
 
-/** A text, a number, a list of texts, or numbers by name. */
+/** A string, a number, a list of strings, or a map of numbers. */
 export type Attribute = string | number | readonly string[] | Readonly<Record<string, number>>
 export type Attributes = Readonly<Record<string, Attribute>>
 
 export interface AttributeKind {
-  /** `texts` is a map from name to text: software["gcc"]; `integers` to a number. */
+  /** `texts` is a map of strings, as in software["gcc"]; `integers` is a map of numbers. */
   readonly kind: 'integer' | 'text' | 'texts' | 'integers' | 'list'
   readonly help: string
-  /** For a GLUE 2 name, the attribute that it stands for. */
+  /** For a GLUE 2 name, the attribute that it is an alias of. */
   readonly synonymOf?: string
 }
 
 function glueSynonym(kind: AttributeKind['kind'], synonymOf: string): AttributeKind {
-  return { kind, help: `GLUE 2 for ${synonymOf}`, synonymOf }
+  return { kind, help: `GLUE 2 alias of ${synonymOf}`, synonymOf }
 }
 
 /** Every name that an expression may use, with its unit. */
 export const requirementAttributes: Readonly<Record<string, AttributeKind>> = {
-  site: { kind: 'text', help: "the site's name" },
-  scheduler: { kind: 'text', help: 'its scheduler: embedded, slurm' },
-  cores_total: { kind: 'integer', help: 'cores of the site' },
-  cores_free: { kind: 'integer', help: 'cores free when the offer was made' },
-  memory_mib_total: { kind: 'integer', help: 'memory of the site, in MiB' },
-  memory_mib_free: { kind: 'integer', help: 'memory free when the offer was made, in MiB' },
-  tasks_queued: { kind: 'integer', help: 'tasks that wait at the site' },
-  tasks_running: { kind: 'integer', help: 'tasks that run at the site' },
-  cores_per_task_max: { kind: 'integer', help: 'the most cores one task can have' },
-  memory_mib_per_task_max: { kind: 'integer', help: 'the most memory one task can have, in MiB' },
-  results_mib_max: { kind: 'integer', help: 'the most results one task can return, in MiB' },
-  walltime_seconds_max: { kind: 'integer', help: 'the longest walltime, in seconds' },
-  speed_permille: { kind: 'integer', help: 'speed of a core; 1000 = the reference core' },
-  rate_task: { kind: 'integer', help: 'price of starting a task, in microcredits' },
-  rate_core_hour: { kind: 'integer', help: 'price of a core-hour, in microcredits' },
-  rate_gib_hour: { kind: 'integer', help: 'price of a GiB-hour, in microcredits' },
-  factor_permille: { kind: 'integer', help: 'what it asks now; 1000 = its posted prices' },
-  price_task: { kind: 'integer', help: 'what it asks of this job now for a start' },
-  price_core_hour: { kind: 'integer', help: 'and for a core-hour, in microcredits' },
-  price_gib_hour: { kind: 'integer', help: 'and for a GiB-hour' },
-  price_gpu_hour: { kind: 'integer', help: 'and for an hour of a graphics processor' },
+  site: { kind: 'text', help: 'site name' },
+  scheduler: { kind: 'text', help: 'scheduler type: embedded, slurm' },
+  cores_total: { kind: 'integer', help: 'total cores' },
+  cores_free: { kind: 'integer', help: 'free cores at the time of the offer' },
+  memory_mib_total: { kind: 'integer', help: 'total memory, in MiB' },
+  memory_mib_free: { kind: 'integer', help: 'free memory at the time of the offer, in MiB' },
+  tasks_queued: { kind: 'integer', help: 'number of queued tasks' },
+  tasks_running: { kind: 'integer', help: 'number of running tasks' },
+  cores_per_task_max: { kind: 'integer', help: 'maximum cores per task' },
+  memory_mib_per_task_max: { kind: 'integer', help: 'maximum memory per task, in MiB' },
+  results_mib_max: { kind: 'integer', help: "maximum size of a task's results, in MiB" },
+  walltime_seconds_max: { kind: 'integer', help: 'maximum walltime, in seconds' },
+  speed_permille: { kind: 'integer', help: 'core speed; 1000 = the reference core' },
+  rate_task: { kind: 'integer', help: 'posted price per task, in microcredits' },
+  rate_core_hour: { kind: 'integer', help: 'posted price per core-hour, in microcredits' },
+  rate_gib_hour: { kind: 'integer', help: 'posted price per GiB-hour, in microcredits' },
+  factor_permille: { kind: 'integer', help: 'current price factor; 1000 = posted prices' },
+  price_task: { kind: 'integer', help: 'current price per task, in microcredits' },
+  price_core_hour: { kind: 'integer', help: 'current price per core-hour for this job' },
+  price_gib_hour: { kind: 'integer', help: 'current price per GiB-hour for this job' },
+  price_gpu_hour: { kind: 'integer', help: 'current price per GPU-hour for this job' },
   os: { kind: 'text', help: 'operating system, such as linux' },
-  os_version: { kind: 'text', help: 'its name and version, such as debian-12' },
+  os_version: { kind: 'text', help: 'OS name and version, such as debian-12' },
   arch: { kind: 'text', help: 'architecture: x86_64, aarch64' },
-  cpu_model: { kind: 'text', help: 'model of the processors' },
+  cpu_model: { kind: 'text', help: 'CPU model' },
   interconnect: { kind: 'text', help: 'network between nodes, such as infiniband' },
   software: { kind: 'texts', help: 'versions: software["gcc"] >= "12.2"' },
-  kernel: { kind: 'text', help: 'version of the kernel: kernel >= "5.10"' },
-  gridnode_version: { kind: 'text', help: 'its gridnode: gridnode_version >= "0.2"' },
-  gpu_model: { kind: 'text', help: 'the GPU model: gpu_model == "a100"' },
-  gpus_total: { kind: 'integer', help: 'graphics processors of the site' },
-  gpus_free: { kind: 'integer', help: 'of them free when the offer was made' },
-  nodes_total: { kind: 'integer', help: 'nodes of the site' },
-  licences: { kind: 'integers', help: 'as many as there are: licences["matlab"] >= 2' },
-  queues: { kind: 'list', help: 'its queues: "long" in queues' },
-  abilities: { kind: 'list', help: 'what it can do: "gpus" in abilities' },
-  sandbox: { kind: 'text', help: 'what tasks run in: bubblewrap, none' },
-  memory_kept_by: { kind: 'text', help: 'limits by cgroups, sampling, scheduler, none' },
-  processes_per_task_max: { kind: 'integer', help: 'the most processes and threads of a task' },
-  open_files_max: { kind: 'integer', help: 'the most files that a process has open' },
-  file_mib_max: { kind: 'integer', help: 'the largest file, in MiB' },
-  connectivity_out: { kind: 'text', help: 'if tasks reach the network: "true", "false"' },
+  kernel: { kind: 'text', help: 'kernel version: kernel >= "5.10"' },
+  gridnode_version: { kind: 'text', help: 'daemon version: gridnode_version >= "0.2"' },
+  gpu_model: { kind: 'text', help: 'GPU model: gpu_model == "a100"' },
+  gpus_total: { kind: 'integer', help: 'total GPUs' },
+  gpus_free: { kind: 'integer', help: 'free GPUs at the time of the offer' },
+  nodes_total: { kind: 'integer', help: 'total nodes' },
+  licences: { kind: 'integers', help: 'license counts: licences["matlab"] >= 2' },
+  queues: { kind: 'list', help: 'queue names: "long" in queues' },
+  abilities: { kind: 'list', help: 'capabilities: "gpus" in abilities' },
+  sandbox: { kind: 'text', help: 'task sandbox: bubblewrap, none' },
+  memory_kept_by: { kind: 'text', help: 'limiter: cgroups, sampling, scheduler, none' },
+  processes_per_task_max: { kind: 'integer', help: 'maximum processes and threads per task' },
+  open_files_max: { kind: 'integer', help: 'maximum open files per process' },
+  file_mib_max: { kind: 'integer', help: 'maximum file size, in MiB' },
+  connectivity_out: { kind: 'text', help: 'outbound network access: "true", "false"' },
   reputation_permille: {
     kind: 'integer',
-    help: 'how it kept its word to us; 500: a stranger',
+    help: 'observed reliability; 500 = no history',
   },
   product_name: glueSynonym('text', 'scheduler'),
   total_logical_cpus: glueSynonym('integer', 'cores_total'),
@@ -94,12 +94,12 @@ export const requirementAttributes: Readonly<Record<string, AttributeKind>> = {
   network_info: glueSynonym('text', 'interconnect'),
 }
 
-/** Names of the GLUE 2 information model (GFD.147) that differ from ours. */
+/** Aliases from the GLUE 2 information model (GFD.147). */
 const synonyms: readonly (readonly [glue: string, own: string])[] = Object.entries(
   requirementAttributes,
 ).flatMap(([name, { synonymOf }]) => (synonymOf === undefined ? [] : [[name, synonymOf] as const]))
 
-/** Values that GLUE 2 has for its names, and those of the own names. */
+/** Maps GLUE 2 values to the corresponding gridnode values. */
 const glueValues: Readonly<Record<string, ReadonlyMap<unknown, string>>> = {
   platform: new Map([['amd64', 'x86_64']]),
   product_name: new Map([
@@ -117,21 +117,21 @@ const textsPrefixes = Object.entries(requirementAttributes)
 
 export interface RequirementRefusal {
   readonly reason: 'too_long' | 'syntax' | 'forbidden' | 'type'
-  /** The position in the text, in characters from 0. */
+  /** Zero-based character offset in the expression. */
   readonly position: number
   readonly detail: string
 }
 
 export interface RequirementUnknown {
-  /** `missing`: the site does not publish a needed value; `undefined`: it has no result. */
+  /** `missing`: the site does not publish a required value; `undefined`: evaluation failed. */
   readonly reason: 'missing' | 'undefined'
   readonly detail: string
 }
 
-/** Whether a site's attributes meet the requirement. A refusal counts as no. */
+/** Checks whether a site's attributes meet the requirement. A refusal is treated as false. */
 export type Requirement = (attributes: Attributes) => Outcome<boolean, RequirementUnknown>
 
-/** The value of a site. Sites that do not publish what is needed come last. */
+/** Computes the rank of a site. Sites that do not publish a required value rank last. */
 export type Rank = (attributes: Attributes) => Outcome<bigint, RequirementUnknown>
 
 export const requirementBytesMax = 4_096
@@ -152,12 +152,10 @@ const celTypes = {
   list: 'list<string>',
 } as const
 
-const environment = makeEnvironment(celLimits)
+const environment = createEnvironment(celLimits)
 
-/**
- * For the expression after its comparisons were replaced by calls of `ordered`, so it is larger.
- */
-const evaluator = makeEnvironment({ ...celLimits, maxAstNodes: 5_000, maxDepth: 500 })
+/** Evaluates the rewritten expression, which is larger because comparisons call `ordered`. */
+const evaluator = createEnvironment({ ...celLimits, maxAstNodes: 5_000, maxDepth: 500 })
   .registerFunction('ordered(int, int): int', (a: bigint, b: bigint) =>
     a < b ? -1n : a > b ? 1n : 0n,
   )
@@ -168,40 +166,40 @@ const evaluator = makeEnvironment({ ...celLimits, maxAstNodes: 5_000, maxDepth: 
     BigInt(Number(a) - Number(b)),
   )
 
-function makeEnvironment(limits: typeof celLimits): Environment {
-  const made = new Environment({ limits })
+function createEnvironment(limits: typeof celLimits): Environment {
+  const result = new Environment({ limits })
   for (const [name, { kind }] of Object.entries(requirementAttributes)) {
-    made.registerVariable(name, celTypes[kind])
+    result.registerVariable(name, celTypes[kind])
   }
-  return made
+  return result
 }
 
-/** Compiles a requirement once, for many sites. */
+/** Compiles a requirement, which can then be evaluated for many sites. */
 export function compileRequirement(text: string): Outcome<Requirement, RequirementRefusal> {
-  const compiled = compile(text, { type: 'bool', words: 'that is true or false' })
+  const compiled = compile(text, { type: 'bool', description: 'of type bool' })
   if (!compiled.ok) return compiled
-  const { ask } = compiled.value
+  const { ask: evaluate } = compiled.value
   const model = requiredGpuModel(text)
   return ok((attributes) => {
-    const value = ask(model === undefined ? attributes : forGpuModel(attributes, model))
+    const value = evaluate(model === undefined ? attributes : forGpuModel(attributes, model))
     return value.ok ? ok(value.value === true) : value
   })
 }
 
-/** The attributes with `gpu_model` spelled as the job requests it, if the site has that model. */
+/** Sets `gpu_model` to the job's spelling of the model, if the site has that model. */
 function forGpuModel(attributes: Attributes, model: string): Attributes {
   const offered = offeredGpuModels(attributes)
   if (offered.length === 0) return attributes
   return { ...attributes, gpu_model: matchingGpuModel(model, offered) ? model : offered[0]! }
 }
 
-/** Compiles an expression that gives an integer. */
+/** Compiles a rank, an expression that yields an integer. */
 export function compileRank(text: string): Outcome<Rank, RequirementRefusal> {
-  const compiled = compile(text, { type: 'int', words: 'that is a whole number' })
+  const compiled = compile(text, { type: 'int', description: 'of type int' })
   if (!compiled.ok) return compiled
-  const { ask } = compiled.value
+  const { ask: evaluate } = compiled.value
   return ok((attributes) => {
-    const value = ask(attributes)
+    const value = evaluate(attributes)
     return value.ok ? ok(value.value as bigint) : value
   })
 }
@@ -212,7 +210,7 @@ interface Compiled {
 
 function compile(
   text: string,
-  wanted: { readonly type: 'bool' | 'int'; readonly words: string },
+  expected: { readonly type: 'bool' | 'int'; readonly description: string },
 ): Outcome<Compiled, RequirementRefusal> {
   if (exceedsBytes(text, requirementBytesMax)) {
     const detail = `expected at most ${requirementBytesMax} bytes`
@@ -220,81 +218,84 @@ function compile(
   }
   if (!text.isWellFormed()) {
     const position = [...text].findIndex((letter) => !letter.isWellFormed())
-    return refuse({ reason: 'syntax', position, detail: 'half of a character stands here' })
+    return refuse({ reason: 'syntax', position, detail: 'invalid Unicode character' })
   }
   let parsed: ReturnType<Environment['parse']>
   try {
     parsed = environment.parse(text)
   } catch (error) {
-    return refuse({ reason: 'syntax', ...described(error, text) })
+    return refuse({ reason: 'syntax', ...describeError(error, text) })
   }
   const forbidden = findForbidden(parsed.ast as unknown as Tree)
   if (forbidden) return refuse({ reason: 'forbidden', ...forbidden })
   const checked = parsed.check()
-  if (!checked.valid) return refuse({ reason: 'type', ...described(checked.error, text) })
-  if (checked.type !== wanted.type) {
-    const detail = `expected an expression ${wanted.words}, this one gives ${checked.type}`
+  if (!checked.valid) return refuse({ reason: 'type', ...describeError(checked.error, text) })
+  if (checked.type !== expected.type) {
+    const detail = `expected an expression ${expected.description}, got ${checked.type}`
     return refuse({ reason: 'type', position: 0, detail })
   }
-  let asked: ReturnType<Environment['parse']>
+  let program: ReturnType<Environment['parse']>
   try {
-    asked = evaluator.parse(written(ordered(parsed.ast as unknown as Tree)))
+    program = evaluator.parse(serializeTree(ordered(parsed.ast as unknown as Tree)))
   } catch (error) {
-    return refuse({ reason: 'syntax', position: 0, detail: described(error, text).detail })
+    return refuse({ reason: 'syntax', position: 0, detail: describeError(error, text).detail })
   }
-  const ask: Compiled['ask'] = (attributes) => {
+  const evaluate: Compiled['ask'] = (attributes) => {
     try {
-      return ok(asked(contextOf(attributes)))
+      return ok(program(contextOf(attributes)))
     } catch (error) {
       const { code = '' } = error as { code?: string }
       const missing = code === 'unknown_variable' || code === 'no_such_key'
-      const { detail } = described(error, text)
+      const { detail } = describeError(error, text)
       return refuse({ reason: missing ? 'missing' : 'undefined', detail })
     }
   }
-  return ok({ ask })
+  return ok({ ask: evaluate })
 }
 
 /**
- * The tree as text. Each operation has its own parentheses: those that the library would write are
- * too few, and the expression would mean something else.
+ * Serializes a syntax tree with full parentheses. The library's serializer omits some that are
+ * required, which changes the meaning of the expression.
  */
-function written(tree: Tree): string {
+function serializeTree(tree: Tree): string {
   const args = tree.args as readonly Tree[]
   switch (tree.op) {
     case 'value':
-      return writtenValue(tree)
+      return serializeValue(tree)
     case 'id':
       return String(tree.args)
     case '!_':
-      return `(!${written(tree.args as Tree)})`
+      return `(!${serializeTree(tree.args as Tree)})`
     case '-_':
-      return `(-${written(tree.args as Tree)})`
+      return `(-${serializeTree(tree.args as Tree)})`
     case '?:':
-      return `(${written(args[0]!)} ? ${written(args[1]!)} : ${written(args[2]!)})`
+      return `(${serializeTree(args[0]!)} ? ${serializeTree(args[1]!)} : ${serializeTree(args[2]!)})`
     case 'list':
-      return `[${args.map(written).join(', ')}]`
+      return `[${args.map(serializeTree).join(', ')}]`
     case '[]':
-      return `${written(args[0]!)}[${written(args[1]!)}]`
+      return `${serializeTree(args[0]!)}[${serializeTree(args[1]!)}]`
     case '.':
-      return `${written(args[0]!)}.${(tree.args as [Tree, string])[1]}`
+      return `${serializeTree(args[0]!)}.${(tree.args as [Tree, string])[1]}`
     case 'call': {
       const [name, given] = tree.args as [string, readonly Tree[]]
-      return `${name}(${given.map(written).join(', ')})`
+      return `${name}(${given.map(serializeTree).join(', ')})`
     }
     case 'rcall': {
       const [name, receiver, given] = tree.args as [string, Tree, readonly Tree[]]
-      return `${written(receiver)}.${name}(${given.map(written).join(', ')})`
+      return `${serializeTree(receiver)}.${name}(${given.map(serializeTree).join(', ')})`
     }
     default:
-      return `(${written(args[0]!)} ${tree.op} ${written(args[1]!)})`
+      return `(${serializeTree(args[0]!)} ${tree.op} ${serializeTree(args[1]!)})`
   }
 }
 
-/** The library writes a character beyond U+FFFF as two halves, which it cannot read again. */
-function writtenValue(tree: Tree): string {
-  const halves = /\\\\|\\u(d[89ab][0-9a-f]{2})\\u(d[c-f][0-9a-f]{2})/gi
-  return serialize(tree as never).replace(halves, (all, high?: string, low?: string) => {
+/**
+ * Serializes a literal. The library writes characters beyond U+FFFF as surrogate pairs, which it
+ * cannot parse back.
+ */
+function serializeValue(tree: Tree): string {
+  const surrogatePair = /\\\\|\\u(d[89ab][0-9a-f]{2})\\u(d[c-f][0-9a-f]{2})/gi
+  return serialize(tree as never).replace(surrogatePair, (all, high?: string, low?: string) => {
     if (high === undefined || low === undefined) return all
     const code =
       0x1_0000 + ((Number.parseInt(high, 16) & 0x3ff) << 10) + (Number.parseInt(low, 16) & 0x3ff)
@@ -305,8 +306,8 @@ function writtenValue(tree: Tree): string {
 const comparisons = new Set(['<', '<=', '>', '>='])
 
 /**
- * [REQ-5] Replaces `a < b` by `ordered(a, b) < 0`: the language itself compares texts by letters.
- * Beside names of GLUE 2 its values are replaced by ours.
+ * [REQ-5] Rewrites `a < b` as `ordered(a, b) < 0`, because CEL compares strings lexically. Also
+ * translates GLUE 2 values that are compared with GLUE 2 names.
  */
 function ordered(tree: Tree): Tree {
   const args = orderedArgs(withOwnValues(tree))
@@ -315,7 +316,7 @@ function ordered(tree: Tree): Tree {
   return { ...tree, args: [call, { ...tree, op: 'value', args: 0n }] }
 }
 
-/** The operands of `platform == "amd64"`, `platform in ["amd64"]` and the like. */
+/** Translates the operands of `platform == "amd64"`, `platform in ["amd64"]` and similar. */
 function withOwnValues({ op, args }: Tree): unknown {
   if (op !== '==' && op !== '!=' && op !== 'in') return args
   const operands = args as readonly Tree[]
@@ -335,7 +336,7 @@ function orderedArgs(args: unknown): unknown {
   return isTree(args) ? ordered(args) : args
 }
 
-/** The values that an expression can read. One of the wrong type counts as not published. */
+/** Builds the evaluation context. A value of the wrong type is treated as unpublished. */
 function contextOf(attributes: Attributes): Record<string, unknown> {
   const context: Record<string, unknown> = {}
   for (const { name, prefix } of textsPrefixes) {
@@ -362,21 +363,21 @@ function contextOf(attributes: Attributes): Record<string, unknown> {
   return context
 }
 
-const valuesTold = 8
+const valuesShownMax = 8
 
-/** The values of a site for the names in an expression, such as `sandbox = none`. */
+/** Formats a site's values for the names in an expression, such as `sandbox = none`. */
 export function valuesNamed(text: string, attributes: Attributes): string {
   const own = new Map(synonyms)
-  const told: string[] = []
+  const shown: string[] = []
   for (const name of new Set(text.match(/[a-z][a-z0-9_]*/g))) {
     const value =
       name === 'gpu_model'
         ? offeredGpuModels(attributes).join(' or ') || undefined
         : attributes[own.get(name) ?? name]
     const plain = typeof value === 'string' || typeof value === 'number'
-    if (plain && Object.hasOwn(requirementAttributes, name)) told.push(`${name} = ${value}`)
+    if (plain && Object.hasOwn(requirementAttributes, name)) shown.push(`${name} = ${value}`)
   }
-  return told.slice(0, valuesTold).join(', ')
+  return shown.slice(0, valuesShownMax).join(', ')
 }
 
 /** The part of the library's syntax tree that is used here. */
@@ -415,7 +416,7 @@ const operators = new Set([
 const functions = new Set(['size', 'has', 'startsWith', 'endsWith', 'contains'])
 const functionsText = 'size, has, startsWith, endsWith and contains'
 
-/** The first operator, function or constant that is not allowed, in the order of the text. */
+/** Finds the first forbidden operator, function or constant, in source order. */
 function findForbidden(tree: Tree): { position: number; detail: string } | undefined {
   const at = (detail: string): { position: number; detail: string } => ({
     position: tree.start,
@@ -426,12 +427,12 @@ function findForbidden(tree: Tree): { position: number; detail: string } | undef
     const kind = typeof tree.args
     if (kind === 'bigint' || kind === 'string' || kind === 'boolean') return undefined
     if (kind === 'number') return at(`expected an integer, got ${String(tree.args)}`)
-    return at('expected an integer, a text, true or false')
+    return at('expected an integer, a string, true or false')
   }
   if (tree.op === 'call' || tree.op === 'rcall') {
     const [name] = tree.args as readonly string[]
     if (!functions.has(name!)) {
-      return at(`the function '${name}' cannot be used here; there are ${functionsText}`)
+      return at(`function '${name}' is not supported; available functions: ${functionsText}`)
     }
   }
   for (const inner of treesIn(tree.args)) {
@@ -450,7 +451,7 @@ function isTree(value: unknown): value is Tree {
   return typeof value === 'object' && value !== null && 'op' in value
 }
 
-function described(error: unknown, text: string): { position: number; detail: string } {
+function describeError(error: unknown, text: string): { position: number; detail: string } {
   const {
     summary,
     message = '',
@@ -467,7 +468,7 @@ function described(error: unknown, text: string): { position: number; detail: st
   if (code !== 'unknown_variable') return { position, detail }
   const name = detail.slice(detail.lastIndexOf(' ') + 1)
   if (Object.hasOwn(requirementAttributes, name)) {
-    return { position, detail: `no ${name} is published` }
+    return { position, detail: `the site does not publish ${name}` }
   }
   const near = nearest(name, Object.keys(requirementAttributes))
   return {

@@ -1,5 +1,5 @@
-// Selects the files of a task's tree that its owner gets: the declared outputs and the standard
-// streams, whatever else a host has put into the tree.
+// Selects the files of a task's tree that are returned to its owner: the declared outputs and the
+// standard streams. Any other file that a host put in the tree is ignored.
 
 import type { JobDocument } from './job.ts'
 import type { Manifest, ManifestFile } from './manifest.ts'
@@ -11,7 +11,7 @@ export function hasSameContent(left: ManifestFile, right: ManifestFile): boolean
   return left.executable === right.executable && left.chunks.join() === right.chunks.join()
 }
 
-/** @param inputs of a job that returns changed files: what its owner sent */
+/** @param inputs the submitted input files, for a job that returns only changed files */
 export function ownersResults(
   document: Pick<JobDocument, 'outputs'>,
   tree: Manifest,

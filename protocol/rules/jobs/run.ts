@@ -1,5 +1,5 @@
-// Defines the report of a task, and decides what its end means for the job: it ended by itself, or
-// the site ended it and it has to run elsewhere. Also computes the usage that a host may claim.
+// Defines task reports, and interprets how a task ended: either it finished, or the site stopped it
+// and it must run again. Also computes the usage that a host may claim.
 
 import { sha256Hex } from '../../base/crypto.ts'
 import { encode } from '../../base/encoding.ts'
@@ -27,8 +27,8 @@ const reportFields = {
   task: count,
   state: oneOf('queued', 'running', 'collecting', 'ended'),
   /**
-   * How the task ended; '' before that. refused: it never started; stopped: by the host itself;
-   * requeued: its owner has it placed again.
+   * How the task ended; '' until then. `refused`: it never started; `stopped`: the host stopped it;
+   * `requeued`: its owner requeued it.
    */
   how: oneOf(
     '',
@@ -47,15 +47,15 @@ const reportFields = {
   ended_ms: count,
   core_s: count,
   gib_s: count,
-  /** Processor time, and the largest memory at one time. For the owner only; nothing is charged. */
+  /** CPU time and peak memory. Informational only; neither is charged. */
   cpu_ms: optional(count),
   memory_kib: optional(count),
-  /** The tree of the results (outputs, stdout, stderr); '' when there is none. */
+  /** Tree hash of the results (outputs, stdout, stderr); '' if there are none. */
   tree: text({ bytesMax: 64, pattern: /^([0-9a-f]{64})?$/ }),
   tree_bytes: count,
-  /** A waiting task that is held, or a running one that is suspended; absent after its end. */
+  /** Set if a queued task is held or a running task is suspended; absent once it has ended. */
   halt: optional(oneOf('held', 'suspended')),
-  /** Promised outputs that the task has not left. */
+  /** Declared outputs that the task did not produce. */
   missing: list(text({ bytesMax: limits.pathBytes }), { max: 256 }),
 }
 
@@ -72,7 +72,7 @@ export const sentReportShape = openRecord({
 
 export type TaskReport = Shaped<typeof sentReportShape>
 
-/** [RUN-12] Whether a requeued task has left its directory for its next run. */
+/** [RUN-12] Checks whether a requeued task has saved its directory for its next run. */
 export function hasCheckpoint({ how, tree, unreturned }: TaskReport): boolean {
   return how === 'requeued' && tree !== '' && !unreturned?.overflow
 }
@@ -81,7 +81,7 @@ export function hasCheckpoint({ how, tree, unreturned }: TaskReport): boolean {
 export const nothingRan = 'nothing was run'
 
 /** A refusal is `CODE: scheduler message`. Released sites match these codes and the colon. */
-const refusalWords = {
+const refusalCodes = {
   tooLarge: 'never',
   full: 'later',
   queueUnknown: 'site',
@@ -89,13 +89,13 @@ const refusalWords = {
 } as const
 
 /**
- * [RUN-9] What a scheduler's refusal means. never: the tasks are too large for it; later: a limit
- * of the moment; site: it is set up wrongly. Undefined: no scheduler has refused.
+ * [RUN-9] Classifies a scheduler's refusal. `never`: the tasks are too large; `later`: a temporary
+ * limit; `site`: the site is misconfigured. Returns undefined for any other text.
  */
 export function refusalMeaning(detail: string): 'never' | 'later' | 'site' | undefined {
-  const word = detail.split(':', 1)[0]!
-  return Object.hasOwn(refusalWords, word)
-    ? refusalWords[word as keyof typeof refusalWords]
+  const code = detail.split(':', 1)[0]!
+  return Object.hasOwn(refusalCodes, code)
+    ? refusalCodes[code as keyof typeof refusalCodes]
     : undefined
 }
 
@@ -117,12 +117,10 @@ export type Verdict =
   | { readonly kind: 'done' }
   | { readonly kind: 'failed'; readonly reason: TaskReason; readonly detail: string }
   | { readonly kind: 'cancelled' }
-  /** The site has ended it, not the user: it is placed again. */
+  /** The task was interrupted and must be placed again. */
   | { readonly kind: 'again'; readonly detail: string }
 
-/**
- * [RUN-2] [RUN-3] [RUN-6] [RUN-8] What the end of a task means; only for a report in state `ended`.
- */
+/** [RUN-2] [RUN-3] [RUN-6] [RUN-8] Determines a task's outcome from a report in state `ended`. */
 export function verdictOf(report: TaskReport): Verdict {
   const overflow = report.unreturned?.overflow
   // [RUN-13] Another run would produce the same results.
@@ -133,36 +131,36 @@ export function verdictOf(report: TaskReport): Verdict {
     case 'lost':
       return { kind: 'again', detail: report.detail || 'the site lost the task' }
     case 'refused':
-      return { kind: 'again', detail: report.detail || 'the site could not start it' }
+      return { kind: 'again', detail: report.detail || 'the site could not start the task' }
     case 'stopped':
-      return { kind: 'again', detail: report.detail || 'the site stopped it' }
+      return { kind: 'again', detail: report.detail || 'the site stopped the task' }
     case 'requeued':
-      return { kind: 'again', detail: 'its owner had it placed again' }
+      return { kind: 'again', detail: 'requeued by its owner' }
     case 'cancelled':
       return { kind: 'cancelled' }
     case 'walltime':
-      return { kind: 'failed', reason: 'walltime', detail: 'killed at its walltime' }
+      return { kind: 'failed', reason: 'walltime', detail: 'killed: walltime limit exceeded' }
     case 'memory':
       return {
         kind: 'failed',
         reason: 'memory',
-        detail: 'killed for using more memory than it asked for',
+        detail: 'killed: memory limit exceeded',
       }
     default:
-      if (report.tree === '') return { kind: 'again', detail: 'nothing came of its output' }
+      if (report.tree === '') return { kind: 'again', detail: 'the site returned no output' }
       if (report.exit_code !== 0) {
         return { kind: 'failed', reason: 'exit_code', detail: `exit code ${report.exit_code}` }
       }
       if (report.missing.length > 0) {
         const list = report.missing.slice(0, 5).join(', ')
-        const detail = `promised outputs are not there: ${list}`
+        const detail = `missing output files: ${list}`
         return { kind: 'failed', reason: 'missing_output', detail }
       }
       return { kind: 'done' }
   }
 }
 
-/** Core-seconds and GiB-seconds that a task occupied, rounded down. */
+/** Returns the core-seconds and GiB-seconds that a task occupied, rounded down. */
 export function meteredUsage(options: {
   readonly startedMs: number
   readonly endedMs: number
@@ -171,12 +169,12 @@ export function meteredUsage(options: {
 }): { core_s: number; gib_s: number } {
   const elapsedMs = Math.max(0, options.endedMs - options.startedMs)
   const core_s = Math.floor((elapsedMs * options.cores) / 1000)
-  // A year on a machine with terabytes exceeds the integers that a number holds exactly.
+  // A year on a machine with terabytes of memory exceeds the safe integer range.
   const gib_s = Number(mulDivDown(BigInt(elapsedMs), BigInt(options.memoryMib), 1000n * 1024n))
   return { core_s, gib_s }
 }
 
-/** The hash in a usage's `meter`. Without the tranche's salt nobody can guess the reports. */
+/** Computes the `meter` hash of a `usage` statement. The salt prevents guessing the reports. */
 export function meterCommitment(salt: string, reports: readonly TaskReport[]): Hash {
   return sha256Hex('gridnode/v1/meter\n', encode([salt, unshape(reports)]))
 }
@@ -187,15 +185,15 @@ export interface UsageTotal {
   readonly gib_s: number
 }
 
-/** What nobody pays by. Absent: nothing of it, or an old record. */
+/** Usage metrics that are not charged. A field is absent if it is zero or the record is old. */
 export interface UsageDetails {
-  /** Processor time, and the core-seconds of the tasks of which it is known. */
+  /** CPU time, and the core-seconds of the tasks for which CPU time was measured. */
   readonly cpu_ms?: number
   readonly measured_s?: number
   readonly gpu_s?: number
-  /** From the submission of the job to the start of each task. */
+  /** Total wait time, from job submission to the start of each task. */
   readonly waited_s?: number
-  /** Core-seconds of tasks that have failed. */
+  /** Core-seconds of failed tasks. */
   readonly failed_s?: number
 }
 
@@ -210,7 +208,7 @@ export function addDetails(known: UsageDetails, more: UsageDetails): UsageDetail
   )
 }
 
-/** [RUN-4] What a host may claim: tasks that ran, each once, and none that it lost or refused. */
+/** [RUN-4] Sums the usage that a host may claim: tasks that ran, except lost or refused ones. */
 export function chargeable(reports: Iterable<TaskReport>): UsageTotal {
   let [tasks, core_s, gib_s] = [0, 0, 0]
   for (const report of reports) {
@@ -227,7 +225,7 @@ export function chargeable(reports: Iterable<TaskReport>): UsageTotal {
   return { tasks, core_s, gib_s }
 }
 
-/** The size of each task, by the contract. */
+/** The size of each task, as specified in the contract. */
 export interface TaskSize {
   readonly cores: number
   readonly memoryMib: number
@@ -235,8 +233,8 @@ export interface TaskSize {
 }
 
 /**
- * [RUN-7] What may be claimed while tasks run. Ended tasks count by their reports, running ones by
- * the time since their start, at most the walltime. `atMs` is the host's own date.
+ * [RUN-7] Sums the usage that may be claimed while tasks run. Finished tasks count as reported, and
+ * running tasks by their elapsed time, up to the walltime. `atMs` is the host's timestamp.
  */
 export function usageSoFar(
   reports: Iterable<TaskReport>,
@@ -267,28 +265,28 @@ export function usageSoFar(
 
 export const noUsage: UsageTotal = { tasks: 0, core_s: 0, gib_s: 0 }
 
-/** Adds usage. Sums stay safe integers, whatever a host reports. */
+/** Adds usage. Sums saturate at the largest safe integer, whatever a host reports. */
 export function addUsage(left: UsageTotal, right: UsageTotal): UsageTotal {
   const sum = (field: keyof UsageTotal): number =>
     Math.min(Number.MAX_SAFE_INTEGER, left[field] + right[field])
   return { tasks: sum('tasks'), core_s: sum('core_s'), gib_s: sum('gib_s') }
 }
 
-/** The larger value of each field. */
+/** Returns the maximum of each field. */
 export function mostUsage(left: UsageTotal, right: UsageTotal): UsageTotal {
-  const most = (field: keyof UsageTotal): number => Math.max(left[field], right[field])
-  return { tasks: most('tasks'), core_s: most('core_s'), gib_s: most('gib_s') }
+  const max = (field: keyof UsageTotal): number => Math.max(left[field], right[field])
+  return { tasks: max('tasks'), core_s: max('core_s'), gib_s: max('gib_s') }
 }
 
-/** Between which times tasks of a job ran, by the clocks of their hosts. */
+/** The interval in which a job's tasks ran, by the clocks of their hosts. */
 export interface RunTimes {
   readonly startedEpochMs: number
   readonly endedEpochMs: number
-  /** Of each task. */
+  /** Cores per task. */
   readonly cores: number
 }
 
-/** Undefined: nothing is known of either. */
+/** Merges two intervals. Returns undefined if both are undefined. */
 export function joinTimes(
   left: RunTimes | undefined,
   right: RunTimes | undefined,
@@ -301,13 +299,13 @@ export function joinTimes(
   }
 }
 
-/** The smaller value of each field. */
+/** Returns the minimum of each field. */
 export function leastUsage(left: UsageTotal, right: UsageTotal): UsageTotal {
-  const least = (field: keyof UsageTotal): number => Math.min(left[field], right[field])
-  return { tasks: least('tasks'), core_s: least('core_s'), gib_s: least('gib_s') }
+  const min = (field: keyof UsageTotal): number => Math.min(left[field], right[field])
+  return { tasks: min('tasks'), core_s: min('core_s'), gib_s: min('gib_s') }
 }
 
-/** Whether no field of `left` exceeds that of `right`. */
+/** Checks that no field of `left` exceeds that of `right`. */
 export function isWithin(left: UsageTotal, right: UsageTotal): boolean {
   return left.tasks <= right.tasks && left.core_s <= right.core_s && left.gib_s <= right.gib_s
 }

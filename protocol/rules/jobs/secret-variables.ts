@@ -1,20 +1,20 @@
-// Recognizes environment variables that probably hold a secret, by the words of their names and by
-// the forms of well-known credentials. Such a variable reaches a task only if the user names it.
+// Detects environment variables that probably contain a secret, by their names and by the formats
+// of well-known credentials. Such a variable is exported to a task only if the user names it.
 
-/** Words that mean a secret wherever they are in a name. */
+/** Words that indicate a secret anywhere in a name. */
 const secretWord = new RegExp(
   '(^|_)(SECRETS?|CREDENTIALS?|CREDS)(_|$)|PASS(WORD|WD|PHRASE)|' +
     '(API|ACCESS|SECRET|PRIVATE)_?KEY(_|$)',
 )
-/** Words that mean a secret at the end of a name. */
+/** Words that indicate a secret at the end of a name. */
 const secretEnd = /(TOKEN|SECRET|(^|_)(KEY|PASS|PWD|PAT|AUTH|JWT|COOKIE))(_?[0-9]+|_(ID|RO|RW))?$/
-/** The keys of data and the tokens of language models. */
+/** Exceptions: data keys and language model tokens. */
 const harmless = new RegExp(
   '(^|_)(SORT|GROUP|JOIN|MERGE|INDEX|PRIMARY|FOREIGN|PARTITION|CACHE|' +
     'BATCH|LABEL|SAMPLE|COLUMN|DATA|INPUT|OUTPUT|TARGET|TEXT|METRIC|CONFIG|ID|EOS|BOS|PAD|UNK|' +
     'SEP|CLS|MASK|STOP|START|END|PER|MAX|MIN|NUM|FIRST|SECOND|LAST|TWO)_(KEY|TOKEN|PASS)(_ID)?$',
 )
-/** The name is that of a place or a switch, not of the secret itself. */
+/** Suffixes of variables that refer to a secret's location or settings, not the secret itself. */
 const pointer = /_(FILE|PATH|DIR|HELPER|LENGTH)$/
 
 const secretValue = new RegExp(

@@ -1,4 +1,4 @@
-// Measures by how much a site is too small for a task, and words that with the change to make.
+// Measures by how much a task exceeds a site's resources, and describes that with a suggested fix.
 // needs.ts decides whether a site is too small.
 
 import { formatBytes, formatDuration } from '../../base/units.ts'
@@ -12,7 +12,7 @@ export interface Shortfall {
   /** Cores, MiB, GPUs, nodes or seconds. */
   readonly needs: number
   readonly most: number
-  /** The limit is that of one node, and the site has more in total. */
+  /** Whether the limit is per node and the site has more in total. */
   readonly isPerNode: boolean
 }
 
@@ -63,8 +63,8 @@ export function shortfallOf(
   }
 }
 
-function largestOf(values: readonly number[], bound: number): number {
-  return values.length === 0 ? bound : Math.min(bound, Math.max(...values))
+function largestOf(values: readonly number[], limit: number): number {
+  return values.length === 0 ? limit : Math.min(limit, Math.max(...values))
 }
 
 /** @param site `site`, or a qualified form such as `allowed site` */
@@ -73,16 +73,16 @@ export function sizeObstacle(
   task: Task,
   site: string,
 ): Obstacle {
-  const [wanted, has] = [needs, most].map((amount) => amountText(reason, amount))
-  const figure = reason === 'memory' ? formatBytes(most * 2 ** 20) : most
+  const [requested, has] = [needs, most].map((amount) => amountText(reason, amount))
+  const maxText = reason === 'memory' ? formatBytes(most * 2 ** 20) : most
   const detail =
     reason === 'walltime'
-      ? `needs ${wanted}; the longest limit of any ${site} is ${formatDuration(most)}`
+      ? `needs ${requested}; the longest limit of any ${site} is ${formatDuration(most)}`
       : most === 0
-        ? `needs ${wanted}; no ${site} has any`
+        ? `needs ${requested}; no ${site} has any`
         : isPerNode
-          ? `needs ${wanted} on one node; the largest node of any ${site} has ${figure}`
-          : `needs ${wanted}; the largest ${site} has ${figure}`
+          ? `needs ${requested} on one node; the largest node of any ${site} has ${maxText}`
+          : `needs ${requested}; the largest ${site} has ${maxText}`
   const advice =
     most === 0 ? 'remove that request' : `request at most ${has}${isPerNode ? ' per node' : ''}`
   const isSingleNode = (task.chunks ?? []).reduce((sum, { nodes }) => sum + nodes, 0) <= 1

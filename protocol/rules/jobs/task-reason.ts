@@ -1,5 +1,6 @@
-// Lists the codes for why a task failed. Programs branch on the code; the text beside it is for
-// users and may change. The codes are stored and are part of the JSON output, so they never change.
+// Lists the reason codes for task failures. Programs branch on the code; the accompanying message
+// is for users and may change. The codes are stored and appear in JSON output, so they never
+// change.
 
 export const taskReasons = [
   /** The script exited with a code other than 0. */
@@ -17,7 +18,7 @@ export const taskReasons = [
   'results_not_stored',
   /** Hosts lost or rejected it too often. */
   'attempts_exhausted',
-  /** A host lost it after its start, and the job forbids a second start. */
+  /** A host lost it after it had started, and the job does not allow reruns. */
   'not_rerunnable',
   /** The home was restored from a backup while the task was placed. */
   'home_restored',
@@ -31,13 +32,13 @@ const exitCodeMeanings: Readonly<Record<number, string>> = {
   127: 'command not found',
 }
 
-/** `exit code 3`, `exit code 127 (command not found)` */
+/** Formats an exit code: `exit code 3`, `exit code 127 (command not found)`. */
 export function exitCodeText(code: number): string {
   const meaning = exitCodeMeanings[code]
   return meaning === undefined ? `exit code ${code}` : `exit code ${code} (${meaning})`
 }
 
-/** The usual fix for an exit code that shells reserve; undefined for any other code. */
+/** Returns the typical fix for an exit code that shells reserve, or undefined for other codes. */
 export function exitCodeAdvice(code: number | undefined): string | undefined {
   if (code === 126) return 'check its execute permission, its #! line and its architecture'
   return code === 127

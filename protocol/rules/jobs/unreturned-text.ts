@@ -24,7 +24,7 @@ export function overflowText({ bytes, bytes_max, files, files_max }: Overflow): 
     : 'the list of result files is too large; archive them in the job'
 }
 
-/** One line for each named file, and one for the rest. */
+/** Returns one line for each listed file, and one for the rest. */
 export function unreturnedLines({ count: all, files }: Unreturned): readonly string[] {
   const lines = files.map(({ path, reason }) => {
     const isKnown = Object.hasOwn(reasonTexts, reason)
@@ -36,7 +36,9 @@ export function unreturnedLines({ count: all, files }: Unreturned): readonly str
   return lines
 }
 
-/** The same for a whole job: the files of its first incomplete task, and the number of others. */
+/**
+ * Returns the warnings for a job: the files of its first incomplete task, and a count of others.
+ */
 export function unreturnedWarnings({
   unreturned,
   tasks,
@@ -51,6 +53,9 @@ export function unreturnedWarnings({
   const lines = unreturnedLines(unreturned).map((line) => prefix + line)
   const more = tasksIncomplete - 1
   return more > 0
-    ? [...lines, `files of ${more} more ${more === 1 ? 'task' : 'tasks'} as well`]
+    ? [
+        ...lines,
+        `${more} more ${more === 1 ? 'task' : 'tasks'} also had files that were not returned`,
+      ]
     : lines
 }

@@ -21,7 +21,7 @@ const count = integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
 export const unreturnedShape = openRecord({
   /** The number of files that were not returned. */
   count,
-  /** The first of them, each with a reason code. Later versions may add codes. */
+  /** The first few of these files, each with a reason code. Later versions may add codes. */
   files: list(
     openRecord({
       path: text({ bytesMax: pathBytesMax }),
@@ -43,7 +43,7 @@ export const unreturnedShape = openRecord({
 export type Unreturned = Shaped<typeof unreturnedShape>
 export type Overflow = NonNullable<Unreturned['overflow']>
 
-/** Undefined when everything was returned. */
+/** Returns undefined if all files were returned. */
 export function unreturnedOf(
   files: readonly { readonly path: string; readonly reason: UnreturnedReason }[],
   { count: all = files.length, overflow }: { count?: number; overflow?: Overflow | undefined },

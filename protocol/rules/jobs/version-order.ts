@@ -1,10 +1,12 @@
-// Compares versions, and texts in general [REQ-5]. Digits count as numbers, all else letter by
-// letter: "2.6.5" < "2.6.32", "gcc-9" < "gcc-12". A longer text comes after its beginning ("1.2" <
-// "1.2.1"), except that `~` comes before the end, as in Debian's versions ("1.0~rc1" < "1.0").
+// Compares strings as versions [REQ-5]. Runs of digits compare numerically, and everything else by
+// character: "2.6.5" < "2.6.32", "gcc-9" < "gcc-12". A prefix sorts first ("1.2" < "1.2.1"), except
+// that `~` sorts before the end of the string, as in Debian ("1.0~rc1" < "1.0").
 
 import { compareBytes } from '../../base/ids.ts'
 
-/** Below 0 when `left` comes first; 0 only for texts that are equal except for leading zeros. */
+/**
+ * Returns a negative number if `left` sorts first, and 0 only if both differ just in leading zeros.
+ */
 export function compareVersions(left: string, right: string): number {
   const [a, b] = [partsOf(left), partsOf(right)]
   for (let at = 0; at < Math.max(a.length, b.length); at++) {
@@ -24,7 +26,7 @@ function isNumber(part: string): boolean {
   return /^[0-9]/.test(part)
 }
 
-/** Numbers of any length: more digits are larger. */
+/** Compares decimal numbers of any length. */
 function compareNumbers(left: string, right: string): number {
   const [a, b] = [left.replace(/^0+/, ''), right.replace(/^0+/, '')]
   return a.length - b.length || compareBytes(a, b)

@@ -1,7 +1,7 @@
-// Lists the codes for why a job waits. Programs branch on the code; the job's note is for users and
-// may change. The codes are stored and are part of the JSON output, so they never change.
+// Lists the reason codes for pending jobs. Programs branch on the code; the job's note is for users
+// and may change. The codes are stored and appear in JSON output, so they never change.
 
-/** What a task requests and no site has. */
+/** A resource that a task requests and no site has. */
 export type ResourceReason =
   | 'cores'
   | 'memory'
@@ -31,7 +31,7 @@ export type WaitReason =
   | 'resources'
   /** Suitable sites are down or drained, or no offer is known. */
   | 'site_unavailable'
-  /** The bids exceed `--at-most`, or miss `--deadline` or `--start-by`. */
+  /** The bids exceed `--max-price`, or miss `--deadline` or `--start-by`. */
   | 'too_dear'
   | 'too_late'
   /** The job is parked at its home. `inputs`: results of earlier jobs are being merged. */
@@ -41,13 +41,13 @@ export type WaitReason =
   | 'inputs'
   /** The job's own limit on concurrent tasks. */
   | 'task_limit'
-  /** The home's queue. `priority`: another job goes first. */
+  /** The home's queue rules. `priority`: another job has precedence. */
   | 'queue_limit'
   | 'queue_user_limit'
   | 'queue_closed'
   | 'queue_removed'
   | 'priority'
-  /** The credit hold lacks the signatures of witnesses. */
+  /** The credit hold still needs witness cosignatures. */
   | 'witnesses'
 
 /** Why no known site could run a job even if all sites were idle. */
@@ -55,7 +55,7 @@ export interface Obstacle {
   readonly reason: ObstacleReason
   /** For users: `needs 64 cores; the largest site has 4`. */
   readonly detail: string
-  /** For users: what to change. */
+  /** For users: the suggested fix. */
   readonly advice: string
   /**
    * The largest request of a single-node task that a site would accept: cores, MiB, GPUs or
@@ -66,7 +66,7 @@ export interface Obstacle {
 
 export interface Wait {
   readonly reason: WaitReason
-  /** The jobs that the note names. */
+  /** The jobs that the note refers to. */
   readonly jobs?: readonly string[]
   /** The job does not start before this time. */
   readonly untilEpochMs?: number

@@ -1,7 +1,7 @@
-// Keeps the accounts between two sites: credit limits, balances, payments outside and open
-// proposals. Invariants: each function checks everything before it writes, so a refusal changes
-// nothing. Every sum is at most 2^63 - 1, and no sum that a peer can cause stops a node. Only the
-// sums of what is asked, held and claimed can fall.
+// Maintains the accounts between two sites: credit limits, balances, external payments and open
+// proposals. Invariants: each function validates before it writes, so a refusal changes nothing.
+// Every sum is at most 2^63 - 1, and no sum that a peer can cause crashes the daemon. Only the
+// `asked`, `held` and `claimed` sums can decrease.
 
 import type { Sid, SiteName } from '../../base/ids.ts'
 import { ok, refuse, type Outcome } from '../../base/outcome.ts'
@@ -18,7 +18,7 @@ import type { LedgerRefusal } from './refusal.ts'
 import type { StatementOf } from './statement.ts'
 import { account, directionKey, type Account, type LedgerTables, type Proposal } from './tables.ts'
 
-/** The place of a statement in the log that is written. */
+/** The position of a statement in the log that is being written. */
 export interface Entry {
   readonly sid: Sid
   readonly index: number
@@ -29,7 +29,9 @@ export interface Entry {
 export type Done = Outcome<undefined, LedgerRefusal>
 export const done: Done = ok(undefined)
 
-/** The balance plus all open holds; below zero when the creditor owes the debtor more. */
+/**
+ * Returns the balance plus all open credit holds; negative if the creditor owes the debtor more.
+ */
 export function exposure(
   view: View<LedgerTables>,
   creditor: SiteName,
@@ -39,24 +41,24 @@ export function exposure(
   return clampMicrocredits(unboundedNet(owed, back) + owed.held)
 }
 
-/** What `other` owes `site`, net; negative when `site` owes. */
+/** Returns the net amount that `other` owes `site`; negative if `site` is the debtor. */
 export function balanceOf(view: View<LedgerTables>, site: SiteName, other: SiteName): Microcredits {
   return netOf(account(view, site, other), account(view, other, site))
 }
 
-/** What the debtor of `owed` owes, less what it is owed itself. */
+/** Returns the debt in `owed` minus the debt in the opposite direction. */
 export function netOf(owed: Sums, back: Sums): Microcredits {
   return clampMicrocredits(unboundedNet(owed, back))
 }
 
 type Sums = Pick<Account, 'posted' | 'settled'>
 
-/** Of four sums below 2^63, so its absolute value is below 2^64. */
+/** Combines four sums below 2^63, so the absolute value of the result is below 2^64. */
 function unboundedNet(owed: Sums, back: Sums): bigint {
   return owed.posted - owed.settled - (back.posted - back.settled)
 }
 
-/** The credit limit that `creditor` grants `debtor`; 0 until it was granted. */
+/** Returns the credit limit that `creditor` grants `debtor`, or 0 if it has granted none. */
 export function creditLimit(
   view: View<LedgerTables>,
   creditor: SiteName,
@@ -66,7 +68,7 @@ export function creditLimit(
 }
 
 /**
- * New credit for a site that was proven to have lied ends the freeze: the author has decided so.
+ * Sets a credit limit. Granting new credit to a site that was proven dishonest lifts its freeze.
  */
 export function grantCredit(
   view: View<LedgerTables>,
@@ -81,8 +83,8 @@ export function grantCredit(
 }
 
 /**
- * Books a payment. Sums do not depend on their order, nor on the order in which the statements of
- * the two sites arrive.
+ * Records a payment. The sums do not depend on the order of payments, nor on the order in which the
+ * two sites' statements arrive.
  */
 export function settlePair(
   view: View<LedgerTables>,
@@ -119,8 +121,8 @@ export function settlePair(
         const before = view.get('ledgerAllocationsPaid', statement.to) ?? 0n
         view.put('ledgerAllocationsPaid', statement.to, clampMicrocredits(before + payment.amount))
       }
-      const gift = { creditor: statement.from, debtor: statement.to, amount: statement.amount }
-      return addSettled(view, gift, statement.from === entry.self)
+      const writeOff = { creditor: statement.from, debtor: statement.to, amount: statement.amount }
+      return addSettled(view, writeOff, statement.from === entry.self)
     }
   }
 }
@@ -131,27 +133,27 @@ interface Settling {
   readonly amount: Microcredits
 }
 
-/** No site issues a payment beyond the bound. If two cross there, they count up to the bound. */
+/** Adds a payment. A site never issues one that would overflow; concurrent ones saturate. */
 function addSettled(
   view: View<LedgerTables>,
   { creditor, debtor, amount }: Settling,
   own: boolean,
 ): Done {
-  const books = account(view, creditor, debtor)
-  const room = microcreditsMax - books.settled
-  if (own && amount > room) return tooMuch('amount', room, amount)
-  post(view, books, { settled: amount })
+  const current = account(view, creditor, debtor)
+  const headroom = microcreditsMax - current.settled
+  if (own && amount > headroom) return tooMuch('amount', headroom, amount)
+  post(view, current, { settled: amount })
   return done
 }
 
-/** How many proposals of one author and kind its addressee can agree to: the newest. */
+/** Number of the most recent proposals, per author and kind, that the addressee can agree to. */
 export const proposalsMax = 16
-/** How many own proposals of a kind may wait for one site's answer. */
+/** Maximum number of this site's pending proposals, per kind and addressee. */
 export const ownProposalsMax = 1_024
 
 /**
- * Keeps a proposal. The addressee's log replaces the oldest by a newer one. The author's does not,
- * because the addressee may have agreed before the newer one arrived.
+ * Stores a proposal. The addressee's log evicts the oldest one at the limit. The author's log does
+ * not, because the addressee may have agreed to it before the new one arrived.
  */
 export function propose(
   view: View<LedgerTables>,
@@ -159,44 +161,45 @@ export function propose(
   n: number,
   proposal: ProposalInput,
 ): Done {
-  const mine = [...view.entries('ledgerProposals')].filter(
+  const pending = [...view.entries('ledgerProposals')].filter(
     ([, { kind, from, to }]) =>
       kind === proposal.kind && from === proposal.from && to === proposal.to,
   )
-  // Only the newest reconciliation can be agreed to, so older ones need not be kept.
+  // Only the newest reconciliation can be agreed to, so older ones may be evicted.
   const keepsAll = proposal.from === self && proposal.kind !== 'reconcile'
-  if (keepsAll && mine.length >= ownProposalsMax) {
-    return tooMuch('proposals without an answer', ownProposalsMax, mine.length + 1)
+  if (keepsAll && pending.length >= ownProposalsMax) {
+    return tooMuch('pending proposals', ownProposalsMax, pending.length + 1)
   }
-  // Sorted by time, because numbers begin anew with an epoch.
-  const oldest = mine.toSorted(([, a], [, b]) => a.atEpochMs - b.atEpochMs || a.n - b.n)[0]
-  if (!keepsAll && mine.length >= proposalsMax && oldest) view.remove('ledgerProposals', oldest[0])
+  // Sort by time, because numbers restart in each epoch.
+  const oldest = pending.toSorted(([, a], [, b]) => a.atEpochMs - b.atEpochMs || a.n - b.n)[0]
+  if (!keepsAll && pending.length >= proposalsMax && oldest)
+    view.remove('ledgerProposals', oldest[0])
   view.put('ledgerProposals', sid, { ...proposal, n })
   return done
 }
 
 type ProposalInput = Proposal extends infer P ? (P extends Proposal ? Omit<P, 'n'> : never) : never
 
-/** The other site's proposal that a statement agrees to. */
+/** Returns the other site's proposal that a statement agrees to. */
 export function proposalFor(
   view: View<LedgerTables>,
   sid: Sid,
-  said: { readonly from: SiteName; readonly to: SiteName },
+  statement: { readonly from: SiteName; readonly to: SiteName },
 ): Proposal | undefined {
   const proposal = view.get('ledgerProposals', sid)
-  return proposal?.from === said.to && proposal.to === said.from ? proposal : undefined
+  return proposal?.from === statement.to && proposal.to === statement.from ? proposal : undefined
 }
 
 export type Change = Partial<Record<'posted' | 'asked' | 'held' | 'claimed' | 'settled', bigint>>
 
-export function post(view: View<LedgerTables>, books: Account, change: Change): void {
-  view.put('ledgerAccounts', directionKey(books.creditor, books.debtor), {
-    ...books,
-    posted: clampMicrocredits(books.posted + (change.posted ?? 0n)),
-    asked: microcredits(books.asked + (change.asked ?? 0n)),
-    held: microcredits(books.held + (change.held ?? 0n)),
-    claimed: microcredits(books.claimed + (change.claimed ?? 0n)),
-    settled: clampMicrocredits(books.settled + (change.settled ?? 0n)),
+export function post(view: View<LedgerTables>, current: Account, change: Change): void {
+  view.put('ledgerAccounts', directionKey(current.creditor, current.debtor), {
+    ...current,
+    posted: clampMicrocredits(current.posted + (change.posted ?? 0n)),
+    asked: microcredits(current.asked + (change.asked ?? 0n)),
+    held: microcredits(current.held + (change.held ?? 0n)),
+    claimed: microcredits(current.claimed + (change.claimed ?? 0n)),
+    settled: clampMicrocredits(current.settled + (change.settled ?? 0n)),
   })
 }
 

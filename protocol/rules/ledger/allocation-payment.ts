@@ -1,8 +1,9 @@
-// Encodes a host's receipt for an authority's payment of work that its allocations paid [GRANT-6].
+// Encodes a host's receipt for an authority's payment for work charged to its allocations
+// [GRANT-6].
 //
-// That work is in no account of the pair, so its payment must not change their balance. The receipt
-// is therefore a `settle` `forgive` of amount 0, and its reference holds the amount. Every verifier
-// accepts it, both logs have it, and a restore brings it back.
+// That work is not in the pair's accounts, so the payment must not change their balance. The
+// receipt is therefore a `settle` `forgive` of amount 0 whose reference contains the amount. Every
+// verifier accepts it, both logs contain it, and a restore recovers it.
 
 import { microcredits, microcreditsMax, type Microcredits } from '../../base/units.ts'
 
@@ -18,7 +19,9 @@ export function paymentReference({ amount, reference }: AllocationPayment): stri
   return `allocations paid, ${amount} microcredits: ${reference}`
 }
 
-/** Reads a `settle` `forgive` from a host to an authority. Undefined: it is no such receipt. */
+/**
+ * Parses a `settle` `forgive` from a host to an authority; undefined if it is not such a receipt.
+ */
 export function allocationPaymentOf(forgiven: AllocationPayment): AllocationPayment | undefined {
   if (forgiven.amount !== 0n) return undefined
   const [, digits, reference] = pattern.exec(forgiven.reference) ?? []

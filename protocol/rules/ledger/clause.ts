@@ -1,8 +1,11 @@
-// Decides when the contract's clause for a silent home is due, by times that no site can make up
-// alone [CLAUSE-1].
+// Decides when the contract's clause for an unresponsive home takes effect, using witnessed times
+// that no single site can forge [CLAUSE-1].
 
 export function clauseDue(times: {
-  /** The latest moment at which the claim existed, epoch seconds; undefined without a quorum. */
+  /**
+   * Time by which the claim is proven to have existed, in epoch seconds; undefined without a
+   * quorum.
+   */
   readonly existsBySeconds: number | undefined
   readonly notBeforeSeconds: number | undefined
   readonly acceptSeconds: number

@@ -1,9 +1,9 @@
-// Defines the daily digest of local work. What a site's own users run on its own cluster is in no
-// statement. So each day the site commits to it with a tree that has one salted record for each
-// task. One record can be shown with its path, and tells nothing about the others.
+// Defines the daily digest of local usage. Jobs that a site's users run on its own cluster appear
+// in no statement, so the site commits to them daily with a Merkle tree of one salted record per
+// task. A record can be disclosed with its inclusion proof without revealing the others.
 //
-// Invariants: a record has one text. Its salt follows from the tranche's salt and the task's
-// number, so nobody can choose it later. The day is that on which the node saw the end.
+// Invariants: a record has one encoding. Its salt is derived from the tranche's salt and the task
+// number, so it cannot be chosen later. A task belongs to the day on which the daemon saw it end.
 
 import { sha256Hex } from '../../base/crypto.ts'
 import { decode, encode, type Malformed } from '../../base/encoding.ts'
@@ -32,19 +32,19 @@ export const digestRecordShape = record({
   gib_s: count,
   started_ms: count,
   ended_ms: count,
-  /** The same as in a task's report. */
+  /** How the task ended, as in its report. */
   how: text({ bytesMax: 16 }),
   exit_code: integer({ min: -1, max: 255 }),
   salt: hex({ bytes: 16 }),
 })
 export type DigestRecord = Shaped<typeof digestRecordShape>
 
-/** 16 bytes in hexadecimal. */
+/** Derives the salt of a task's record: 16 bytes in hexadecimal. */
 export function digestSalt(trancheSalt: string, task: number): string {
   return sha256Hex('gridnode/v1/digest-salt\n', encode([trancheSalt, task])).slice(0, 32)
 }
 
-/** The text of a leaf in the day's tree. */
+/** Encodes a record as a leaf of the day's tree. */
 export function formatDigestRecord(one: DigestRecord): string {
   return encode(unshape(one))
 }
@@ -54,7 +54,7 @@ export function readDigestRecord(line: string): Outcome<DigestRecord, Malformed>
   return value.ok ? shaped(digestRecordShape, value.value) : value
 }
 
-/** Days since 1970 in UTC. */
+/** Returns the number of days since 1970, in UTC. */
 export function dayOf(epochMs: number): number {
   return (epochMs - (epochMs % dayMs)) / dayMs
 }

@@ -1,8 +1,8 @@
-// Checks a statement and appends it to a log: addressing, federation, membership, epoch, signature
-// and sequence, in this order of precedence. Then the statement takes effect (publics.ts), and the
-// entry is written. Invariants: a refusal writes nothing. Sequences between this site and another
-// have no gaps. Those of other sites' public statements may have gaps, but never two statements
-// with one number.
+// Validates a statement and appends it to a log. The checks are, in order of precedence:
+// addressing, federation, membership, epoch, signature and sequence. The statement is then applied
+// (publics.ts) and the entry is written. Invariants: a refusal writes nothing. Sequences between
+// this site and another have no gaps. Sequences of other sites' public statements may have gaps,
+// but never two statements with the same number.
 
 import { verifySealed, type Sealed } from '../../base/envelope.ts'
 import type { Sid, SiteName } from '../../base/ids.ts'
@@ -36,19 +36,19 @@ import {
   type RetiredKeys,
 } from './tables.ts'
 
-/** Checks a signature. The audit replaces it, to check many at once. */
+/** Verifies a signature. The audit substitutes an implementation that verifies in batches. */
 export type SignatureCheck = (sealed: Sealed, verifier: Verifier) => boolean
 
 export const checkNow: SignatureCheck = verifySealed
 
 export type LoggedEntry =
   | { readonly kind: 'logged'; readonly index: number }
-  /** Nothing was written. `compared`: the bytes are known to be the same. */
+  /** Nothing was written. `compared` is true if the bytes are known to be identical. */
   | { readonly kind: 'duplicate'; readonly compared: boolean }
 
 const firstEpoch = 1
 
-/** Writes entry 0, which names the federation and opens the log of `self`. */
+/** Writes entry 0, which identifies the federation and opens the log of `self`. */
 export function logFederation(
   view: View<LedgerTables>,
   self: SiteName,
@@ -56,9 +56,9 @@ export function logFederation(
   check: SignatureCheck,
 ): Outcome<{ readonly index: number }, LedgerRefusal> {
   const { statement, sealed, sid, note } = parsed
-  if (ledgerHead(view)) return refuse({ reason: 'wrong_state', detail: 'the log is open already' })
+  if (ledgerHead(view)) return refuse({ reason: 'wrong_state', detail: 'the log is already open' })
   if (statement.kind !== 'federation') {
-    return misdirected(`entry 0 is a federation statement, not ${statement.kind}`)
+    return misdirected(`entry 0 must be a federation statement, not ${statement.kind}`)
   }
   const key = keyOf(statement.root)
   if (!key.ok) return key
@@ -92,27 +92,28 @@ export function logPlaced(
 ): Outcome<LoggedEntry, LedgerRefusal> {
   const head = openHead(view)
   const { statement, sid, note } = parsed
-  if (statement.kind === 'federation') return misdirected('a federation statement is entry 0')
+  if (statement.kind === 'federation')
+    return misdirected('a federation statement is only valid as entry 0')
   const self = head.site
   const { from, to, e, n, at } = statement
   if (from !== self && to !== self && to !== everybody) {
-    return misdirected(`from ${from} to ${to} in the log of ${self}`)
+    return misdirected(`a statement from ${from} to ${to} does not belong in the log of ${self}`)
   }
   if (to === everybody && view.get('ledgerPublics', publicKey(from, e, n))?.sid === sid) {
     return ok({ kind: 'duplicate', compared: true })
   }
   const authentic = authenticate(view, parsed, statement, check)
   if (!authentic.ok) return authentic
-  const place = isLoose(view, statement)
-    ? placeAmongPublics(view, statement, sid)
-    : placeInSequence(view, statement, sid)
-  if (!place.ok) return place
-  if (place.value !== 'next') {
-    return ok({ kind: 'duplicate', compared: place.value === 'same' })
+  const position = isUnordered(view, statement)
+    ? positionAmongPublics(view, statement, sid)
+    : positionInSequence(view, statement, sid)
+  if (!position.ok) return position
+  if (position.value !== 'next') {
+    return ok({ kind: 'duplicate', compared: position.value === 'same' })
   }
   if (statement.kind !== 'genesis' && statement.kind !== 'key') {
-    const carried = carryOut(view, statement, { sid, index: head.frontier.size, self })
-    if (!carried.ok) return carried
+    const applied = carryOut(view, statement, { sid, index: head.frontier.size, self })
+    if (!applied.ok) return applied
   }
   // Nothing below can fail.
   if (statement.kind === 'genesis') enroll(view, statement, sid)
@@ -120,7 +121,7 @@ export function logPlaced(
   if (to === everybody) {
     view.put('ledgerPublics', publicKey(from, e, n), { sid, prev: statement.prev })
   }
-  if (!isLoose(view, statement)) {
+  if (!isUnordered(view, statement)) {
     view.put('ledgerDirections', directionKey(from, to), { e, n, sid, at })
   }
   const number = numberKey(from, to, { e, n })
@@ -128,22 +129,22 @@ export function logPlaced(
 }
 
 /**
- * Whether a statement may come in any order: public ones of other sites, and own ones of an earlier
- * epoch, which a restored site gets back from its peers.
+ * Checks whether a statement may arrive out of order. This applies to other sites' public
+ * statements, and to local ones of an earlier epoch, which a restored site recovers from its peers.
  */
-function isLoose(view: View<LedgerTables>, { from, to, e }: PlacedStatement): boolean {
+function isUnordered(view: View<LedgerTables>, { from, to, e }: PlacedStatement): boolean {
   const { site: self, epoch } = openHead(view)
   return to === everybody && (from !== self || e < epoch)
 }
 
-/** Whether the statement was signed with the key that counts at its place. */
+/** Checks whether the statement was signed with the key that is valid at its sequence position. */
 export function isAuthentic(view: View<LedgerTables>, parsed: ParsedStatement): boolean {
   const { statement } = parsed
   return statement.kind !== 'federation' && authenticate(view, parsed, statement, checkNow).ok
 }
 
 /**
- * Whether a site is a member: a chain of admissions leads to the founder, and its genesis is here.
+ * Checks membership: a chain of admissions leads to the founder, and the site's genesis is logged.
  */
 export function isMember(view: View<LedgerTables>, site: SiteName): boolean {
   return (
@@ -181,7 +182,7 @@ function authenticate(
     : badSignature(parsed)
 }
 
-/** A genesis is signed with the root key that the admission, or the federation statement, names. */
+/** Verifies a genesis against the root key in the admission or in the federation statement. */
 function authenticateGenesis(
   view: View<LedgerTables>,
   parsed: ParsedStatement,
@@ -191,30 +192,30 @@ function authenticateGenesis(
   const { site: self, founder, founderRoot } = openHead(view)
   const admission = view.get('ledgerAdmissions', statement.from)
   const member = view.get('ledgerMembers', statement.from)
-  // A site's own genesis opens its log, before any admission is there.
+  // A site's own genesis opens its log, before any admission is logged.
   if (!admission && statement.from !== self) {
     return refuse({ reason: 'not_member', site: statement.from })
   }
   const wrongState = (detail: string) => refuse<LedgerRefusal>({ reason: 'wrong_state', detail })
   if (statement.n !== 1 || statement.prev !== '') {
-    return wrongState('a genesis is number 1 of its epoch')
+    return wrongState('a genesis must be statement 1 of its epoch')
   }
   if (statement.e === firstEpoch) {
     if (statement.previous !== '' || statement.closes.length > 0) {
-      return wrongState('the first epoch closes nothing')
+      return wrongState('the genesis of the first epoch cannot refer to an earlier epoch')
     }
     if (
       admission &&
       (admission.root !== statement.root ||
         (admission.genesis !== '' && admission.genesis !== parsed.sid))
     ) {
-      return wrongState(`${statement.from} was admitted with another genesis`)
+      return wrongState(`${statement.from} was admitted with a different genesis`)
     }
     if (statement.from === founder && statement.root !== founderRoot) {
-      return wrongState(`${founder} founded with another root key`)
+      return wrongState(`${founder} founded the federation with a different root key`)
     }
   } else {
-    const problem = successor(member, statement)
+    const problem = checkSuccessor(member, statement)
     if (problem) return refuse(problem)
   }
   const keys = checkKeys(statement.root, statement.keys)
@@ -224,53 +225,61 @@ function authenticateGenesis(
     : badSignature(parsed)
 }
 
-/** Why the genesis of a later epoch does not follow the newest known one; undefined: it does. */
-function successor(
+/**
+ * Checks that the genesis of a later epoch follows the latest known one; returns a refusal if not.
+ */
+function checkSuccessor(
   member: MemberKeys | undefined,
-  said: StatementOf<'genesis'>,
+  change: StatementOf<'genesis'>,
 ): LedgerRefusal | undefined {
-  if (!member || said.e !== member.epoch + 1) {
-    return { reason: 'wrong_epoch', expected: (member?.epoch ?? 0) + 1, found: said.e }
+  if (!member || change.e !== member.epoch + 1) {
+    return { reason: 'wrong_epoch', expected: (member?.epoch ?? 0) + 1, found: change.e }
   }
-  if (said.previous !== member.genesis || said.root !== member.root) {
-    return { reason: 'wrong_state', detail: `${said.from} continues another genesis or root key` }
+  if (change.previous !== member.genesis || change.root !== member.root) {
+    return {
+      reason: 'wrong_state',
+      detail: `the new epoch of ${change.from} follows a different genesis or root key`,
+    }
   }
-  if (member.retired.length >= renewalsMax) return tooManyKeys(said.from)
+  if (member.retired.length >= renewalsMax) return tooManyKeys(change.from)
   const known = erasOf(member).map(({ keys }) => keys)
   const used = new Set(known.flatMap(({ log, statement }) => [log, statement]))
-  const again = [said.keys.log, said.keys.statement].some((key) => used.has(key))
-  return again
-    ? { reason: 'bad_key', detail: 'a new epoch has new log and statement keys' }
+  const isReused = [change.keys.log, change.keys.statement].some((key) => used.has(key))
+  return isReused
+    ? { reason: 'bad_key', detail: 'a new epoch requires new log and statement keys' }
     : undefined
 }
 
-/** Bounds what all sites have to keep of one site, however many keys its root key signs. */
+/** Limits the key history that every site must store for one site. */
 function tooManyKeys(site: SiteName): LedgerRefusal {
-  return { reason: 'bad_key', detail: `${site} has had ${renewalsMax} changes of keys and epochs` }
+  return {
+    reason: 'bad_key',
+    detail: `${site} has reached the limit of ${renewalsMax} key and epoch changes`,
+  }
 }
 
 /**
- * A `key` statement is signed with the root key, and its keys are new. One of an earlier epoch may
- * arrive late: a restored site has lost it, and its peers have not.
+ * Verifies that a `key` statement is signed with the root key and that its keys are new. One from
+ * an earlier epoch may arrive late, when a restored site recovers it from its peers.
  */
 function authenticateKey(
   member: MemberKeys,
   parsed: ParsedStatement,
-  said: StatementOf<'key'>,
+  change: StatementOf<'key'>,
   check: SignatureCheck,
 ): Outcome<undefined, LedgerRefusal> {
-  if (said.e > member.epoch) {
-    return refuse({ reason: 'wrong_epoch', expected: member.epoch, found: said.e })
+  if (change.e > member.epoch) {
+    return refuse({ reason: 'wrong_epoch', expected: member.epoch, found: change.e })
   }
-  if (member.retired.length >= renewalsMax) return refuse(tooManyKeys(said.from))
+  if (member.retired.length >= renewalsMax) return refuse(tooManyKeys(change.from))
   const before = erasOf(member).map(({ keys }) => keys.statement)
-  if (before.includes(said.statement)) {
-    return refuse({ reason: 'bad_key', detail: 'a statement key that was used before' })
+  if (before.includes(change.statement)) {
+    return refuse({ reason: 'bad_key', detail: 'the statement key was used before' })
   }
-  const { statement, witness } = said
+  const { statement, witness } = change
   const keys = checkKeys(member.root, { ...member.keys, statement, witness })
   if (!keys.ok) return keys
-  return signed(parsed.sealed, signerNameOf(said), keys.value, check)
+  return signed(parsed.sealed, signerNameOf(change), keys.value, check)
     ? ok(undefined)
     : badSignature(parsed)
 }
@@ -303,8 +312,8 @@ function replaceKeys(view: View<LedgerTables>, statement: StatementOf<'key'>): v
 
 type Position = 'next' | 'same' | 'older'
 
-/** [LEDGER-4] Sequences between this site and another: no gaps, and each names the one before. */
-function placeInSequence(
+/** [LEDGER-4] Checks a sequence between this site and another: no gaps, and each `prev` matches. */
+function positionInSequence(
   view: View<LedgerTables>,
   statement: PlacedStatement,
   sid: Sid,
@@ -325,8 +334,8 @@ function placeInSequence(
 }
 
 /**
- * The statement that must come before this one. A sequence begins anew with a genesis, and with a
- * `close` of a site that has itself begun anew and names the right end of its old sequence.
+ * Returns the required predecessor of a statement. A sequence restarts with a genesis, or with a
+ * `close` from a site that has started a new epoch and correctly names the end of its old sequence.
  */
 function lastBefore(view: View<LedgerTables>, statement: PlacedStatement): Direction {
   const { from, to, e, n } = statement
@@ -344,10 +353,10 @@ function lastBefore(view: View<LedgerTables>, statement: PlacedStatement): Direc
 }
 
 /**
- * Public statements of other sites: in any order, one for each number, and each fits its
- * neighbours.
+ * Checks another site's public statement. These may arrive in any order, but each number occurs
+ * once and must be consistent with its neighbors.
  */
-function placeAmongPublics(
+function positionAmongPublics(
   view: View<LedgerTables>,
   statement: PlacedStatement,
   sid: Sid,

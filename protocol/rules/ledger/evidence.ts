@@ -1,6 +1,6 @@
-// Checks proofs that a site lied. A proof is one text: with the site's keys anybody can check it,
-// and needs nothing else. The node that finds it, its peers and an auditor all use the one function
-// here.
+// Verifies proofs that a site misbehaved. A proof is a self-contained document that can be verified
+// with only the site's public keys. The site that finds it, its peers and auditors all use
+// `checkEvidence`.
 
 import { parseCheckpoint, type Checkpoint } from '../../base/checkpoint.ts'
 import { fromHex, sameBytes, sha256Hex } from '../../base/crypto.ts'
@@ -27,7 +27,7 @@ import {
 import { openHead, type LedgerTables, type MemberKeys } from './tables.ts'
 import { price } from './tariff.ts'
 
-/** The largest proof: four notes, each with its quotation marks escaped, and the names. */
+/** Maximum size of a proof: four notes with escaped quotation marks, plus the field names. */
 export const evidenceBytesMax = 144 * 1024
 const headBytesMax = 16 * 1024
 
@@ -36,66 +36,64 @@ const head = text({ bytesMax: headBytesMax })
 const included = record({ leaf: note, proof: text({ bytesMax: tlogProofBytesMax }) })
 
 const evidenceShape = union('kind', {
-  /** Two checkpoints of one log and one size. */
+  /** Two different checkpoints of the same log and size. */
   fork_head: record({ first: head, second: head }),
-  /** Two entries at one index of one log, each with its receipt. */
+  /** Two different entries at the same index of a log, each with its receipt. */
   fork_leaf: record({ first: included, second: included }),
-  /** Two statements with one number. */
+  /** Two different statements with the same number. */
   double_number: record({ first: note, second: note }),
-  /** A text that its author must not have signed. */
+  /** A malformed statement that its author signed. */
   malformed: record({ note }),
-  /** A claim that is not the price of its usage, or for more tasks than were asked. */
+  /** A claim that is not the price of its usage, or that covers more tasks than the hold. */
   overcharge: record({ usage: note, hold: note, contract: note, tariff: note }),
-  /** Two claims on one hold; the later one has less. */
+  /** Two claims on the same hold, of which the later one is lower. */
   fell: record({ first: note, second: note }),
 })
 
 export type Evidence = Shaped<typeof evidenceShape>
 type EvidenceOf<K extends EvidenceKind> = Extract<Evidence, { readonly kind: K }>
 
-/** What is needed to check a proof. */
+/** The context that is required to verify a proof. */
 export interface EvidenceContext {
   readonly federation: FederationId
   readonly founder: SiteName
-  /**
-   * All keys that a member has had, as far as they are known; undefined for a site that is none.
-   */
+  /** Returns all known past and present keys of a member, or undefined for a non-member. */
   keysOf(site: SiteName): MemberKeys | undefined
 }
 
 export interface ProvenLie {
   readonly accused: SiteName
-  /** The epoch of the accused. */
+  /** The epoch of the accused site. */
   readonly epoch: number
   readonly kind: EvidenceKind
-  /** One sentence for people. */
+  /** A one-sentence description for users. */
   readonly what: string
-  /** The hash of the document, which an `evidence` statement names. */
+  /** The hash of the document, which an `evidence` statement refers to. */
   readonly doc: Hash
 }
 
-/** Why a document proves nothing, in the order of the checks. */
+/** Reasons for rejecting a proof, in the order of the checks. */
 export type EvidenceRefusal =
   | Malformed
-  /** The site's admission or the genesis of that epoch is not here, and may still arrive. */
+  /** The site's admission or the genesis of that epoch is not yet known, but may still arrive. */
   | { readonly reason: 'unknown_site'; readonly detail: string }
   | { readonly reason: 'other_federation'; readonly detail: string }
-  /** It is not signed with the key that is valid at that place. */
+  /** The signature is not by the key that is valid at that sequence position. */
   | { readonly reason: 'bad_signature'; readonly detail: string }
-  /** All is genuine, and nothing contradicts anything else. */
+  /** All parts are authentic, but they do not contradict each other. */
   | { readonly reason: 'proves_nothing'; readonly detail: string }
 
 type Refused = { readonly ok: false; readonly refusal: EvidenceRefusal }
 type Checked<T> = Outcome<T, EvidenceRefusal>
-type Lie = Omit<ProvenLie, 'kind' | 'doc'>
+type Misbehavior = Omit<ProvenLie, 'kind' | 'doc'>
 
-/** What the log behind `view` knows. */
+/** Returns the verification context of the log in `view`. */
 export function evidenceContext(view: View<LedgerTables>): EvidenceContext {
   const { federation, founder } = openHead(view)
   return { federation, founder, keysOf: (site) => view.get('ledgerMembers', site) }
 }
 
-/** The one encoding of a proof. */
+/** Returns the canonical encoding of a proof. */
 export function encodeEvidence(evidence: Evidence): string {
   return encode(unshape(evidence))
 }
@@ -105,16 +103,18 @@ export function readEvidence(document: string): Outcome<Evidence, Malformed> {
   return value.ok ? shaped(evidenceShape, value.value) : value
 }
 
-/** [EVIDENCE-2] Whether the document proves a lie, and whose. Every site gets the same result. */
+/**
+ * [EVIDENCE-2] Verifies a proof and identifies the accused site. Every site gets the same result.
+ */
 export function checkEvidence(document: string, context: EvidenceContext): Checked<ProvenLie> {
   const read = readEvidence(document)
   if (!read.ok) return read
-  const lie = lieIn(read.value, context)
-  if (!lie.ok) return lie
-  return ok({ ...lie.value, kind: read.value.kind, doc: sha256Hex(document) })
+  const misbehavior = misbehaviorIn(read.value, context)
+  if (!misbehavior.ok) return misbehavior
+  return ok({ ...misbehavior.value, kind: read.value.kind, doc: sha256Hex(document) })
 }
 
-function lieIn(evidence: Evidence, context: EvidenceContext): Checked<Lie> {
+function misbehaviorIn(evidence: Evidence, context: EvidenceContext): Checked<Misbehavior> {
   switch (evidence.kind) {
     case 'fork_head':
       return forkedHead(evidence, context)
@@ -127,39 +127,45 @@ function lieIn(evidence: Evidence, context: EvidenceContext): Checked<Lie> {
     case 'overcharge':
       return overcharge(evidence, context)
     case 'fell':
-      return fallingUsage(evidence, context)
+      return decreasingUsage(evidence, context)
   }
 }
 
 function forkedHead(
   { first, second }: EvidenceOf<'fork_head'>,
   context: EvidenceContext,
-): Checked<Lie> {
+): Checked<Misbehavior> {
   const one = openedHead(first, context)
   if (!one.ok) return one
   const two = openedHead(second, context)
   if (!two.ok) return two
   const [left, right] = [one.value.checkpoint, two.value.checkpoint]
-  if (left.origin !== right.origin) return nothing('the heads are of two logs')
-  if (left.size !== right.size) return nothing('the heads are of two sizes')
-  if (sameBytes(left.rootHash, right.rootHash)) return nothing('it is the same head twice')
+  if (left.origin !== right.origin) return provesNothing('the heads belong to different logs')
+  if (left.size !== right.size) return provesNothing('the heads have different sizes')
+  if (sameBytes(left.rootHash, right.rootHash)) return provesNothing('the heads are identical')
   const { site: accused, epoch } = one.value.log
-  return ok({ accused, epoch, what: `signed two heads of its log with ${left.size} entries` })
+  return ok({
+    accused,
+    epoch,
+    what: `signed two different heads of its log with ${left.size} entries`,
+  })
 }
 
 function forkedLeaf(
   { first, second }: EvidenceOf<'fork_leaf'>,
   context: EvidenceContext,
-): Checked<Lie> {
+): Checked<Misbehavior> {
   const one = openedReceipt(first, context)
   if (!one.ok) return one
   const two = openedReceipt(second, context)
   if (!two.ok) return two
-  if (one.value.log.origin !== two.value.log.origin) return nothing('the entries are of two logs')
-  if (one.value.index !== two.value.index) return nothing('the entries have two places')
-  if (first.leaf === second.leaf) return nothing('it is the same entry twice')
+  if (one.value.log.origin !== two.value.log.origin)
+    return provesNothing('the entries belong to different logs')
+  if (one.value.index !== two.value.index)
+    return provesNothing('the entries have different indexes')
+  if (first.leaf === second.leaf) return provesNothing('the entries are identical')
   const { site: accused, epoch } = one.value.log
-  const what = `signed heads of its log with two different entries number ${one.value.index}`
+  const what = `signed heads of its log with two different entries at index ${one.value.index}`
   return ok({ accused, epoch, what })
 }
 
@@ -170,13 +176,13 @@ interface NamedLog {
   readonly verifier: Verifier
 }
 
-/** The log with this origin, and the key that signs its heads. */
+/** Resolves an origin to its log and to the key that signs its heads. */
 function logOf(origin: string, context: EvidenceContext): Checked<NamedLog> {
   const [name = '', , fed = ''] = origin.split('/')
   const site = parseSiteName(name)
   const epoch = Number(/\/e([1-9][0-9]{0,9})$/.exec(origin)?.[1])
   if (!site || !Number.isSafeInteger(epoch)) {
-    return refuse({ reason: 'malformed', detail: 'the head is not of a log of gridnode' })
+    return refuse({ reason: 'malformed', detail: 'the head does not belong to a gridnode log' })
   }
   if (fed !== context.federation.slice(0, 16)) return otherFederation(fed)
   const member = context.keysOf(site)
@@ -185,7 +191,7 @@ function logOf(origin: string, context: EvidenceContext): Checked<NamedLog> {
   if (!verifier) return unknownSite(site, epoch)
   return verifier.name === origin
     ? ok({ origin, site, epoch, verifier })
-    : refuse({ reason: 'malformed', detail: 'the head is not of a log of gridnode' })
+    : refuse({ reason: 'malformed', detail: 'the head does not belong to a gridnode log' })
 }
 
 function openedHead(
@@ -217,7 +223,9 @@ function openedReceipt(
   const proven = verifyTlogProof(proof.value, claim)
   if (proven.ok) return ok({ log: log.value, index: proven.value.index })
   const { refusal } = proven
-  return refusal.reason === 'bad_signature' ? unsigned(log.value.origin) : nothing(refusal.detail)
+  return refusal.reason === 'bad_signature'
+    ? unsigned(log.value.origin)
+    : provesNothing(refusal.detail)
 }
 
 interface OpenedStatement {
@@ -225,7 +233,9 @@ interface OpenedStatement {
   readonly sid: Hash
 }
 
-/** [EVIDENCE-1] A statement with a valid signature. `member` replaces its author's known keys. */
+/**
+ * [EVIDENCE-1] Parses a statement and verifies its signature. `member` overrides the author's keys.
+ */
 function opened(
   signed: string,
   context: EvidenceContext,
@@ -237,11 +247,12 @@ function opened(
     return refuse(
       refusal.reason === 'malformed'
         ? refusal
-        : { reason: 'malformed', detail: `a statement of unknown kind ${refusal.kind}` },
+        : { reason: 'malformed', detail: `unknown statement kind ${refusal.kind}` },
     )
   }
   const { statement, sid, sealed } = parsed.value
-  if (statement.kind === 'federation') return nothing('a federation statement has no number')
+  if (statement.kind === 'federation')
+    return provesNothing('a federation statement has no sequence number')
   const { from, fed } = statement
   if (fed !== context.federation) return otherFederation(fed)
   const keys = member ?? context.keysOf(from)
@@ -262,34 +273,36 @@ function keyFor(member: MemberKeys, statement: PlacedStatement): string | undefi
 function doubleNumber(
   { first, second }: EvidenceOf<'double_number'>,
   context: EvidenceContext,
-): Checked<Lie> {
+): Checked<Misbehavior> {
   const one = opened(first, context)
   if (!one.ok) return one
   const two = opened(second, context)
   if (!two.ok) return two
   const [left, right] = [one.value, two.value]
   const { from: accused, to, e: epoch, n } = left.statement
-  if (left.sid === right.sid) return nothing('it is the same statement twice')
-  if (right.statement.from !== accused) return nothing('the statements are of two sites')
-  if (right.statement.to !== to) return nothing('the statements are of two sequences')
-  if (right.statement.e !== epoch) return nothing('the statements are of two epochs')
-  if (right.statement.n !== n) return nothing('the statements have two numbers')
+  if (left.sid === right.sid) return provesNothing('the statements are identical')
+  if (right.statement.from !== accused)
+    return provesNothing('the statements are from different sites')
+  if (right.statement.to !== to)
+    return provesNothing('the statements belong to different sequences')
+  if (right.statement.e !== epoch) return provesNothing('the statements belong to different epochs')
+  if (right.statement.n !== n) return provesNothing('the statements have different numbers')
   for (const { statement } of [left, right]) {
-    // A member is admitted with one genesis. Others that its root key signed earlier had no effect.
+    // A member is admitted with one genesis; others that its root key signed have no effect.
     if (statement.kind === 'genesis' && epoch === 1 && accused !== context.founder) {
-      return nothing('nobody was admitted with the other genesis')
+      return provesNothing('the other genesis was never admitted')
     }
     const revoked = statement.kind === 'key' ? revokedBy(statement, context) : undefined
     if (!revoked) continue
-    // A thief of the key may have signed a statement with this very number.
+    // An attacker with the revoked key may have signed a statement with the same number.
     const other = opened(statement === left.statement ? second : first, context, revoked)
     if (!other.ok) return other
   }
-  const where = to === everybody ? 'to everybody' : `to ${to}`
-  return ok({ accused, epoch, what: `signed two statements number ${n} ${where}` })
+  const where = to === everybody ? 'to all sites' : `to ${to}`
+  return ok({ accused, epoch, what: `signed two different statements with number ${n} ${where}` })
 }
 
-/** The author's keys after `statement`; undefined when it is known already. */
+/** Returns the author's keys after `statement`, or undefined if it has already been applied. */
 function revokedBy(
   statement: StatementOf<'key'>,
   context: EvidenceContext,
@@ -303,26 +316,27 @@ function revokedBy(
 }
 
 /**
- * Only the text and its one valid signature count, because anybody can change what is around them.
+ * Considers only the text and one valid signature, because the other lines are not authenticated.
  */
 function malformedText(
   { note: signed }: EvidenceOf<'malformed'>,
   context: EvidenceContext,
-): Checked<Lie> {
+): Checked<Misbehavior> {
   const open = parseNote(signed, { bytesMax: limits.statementBytes })
   if (!open.ok) return open
   const kind = /^gridnode\/v1\/([a-z][a-z0-9_-]*)\n/.exec(open.value.text)?.[1] ?? ''
   if (!isStatementKind(kind) || isRootSigned(kind)) {
-    return nothing('a text of this kind may be anything')
+    return provesNothing('this kind of document has no required format')
   }
   const author = authorOf(open.value, context)
   if (!author.ok) return author
   const { signature, site: accused, epoch } = author.value
   const alone = formatNote({ text: open.value.text, signatures: [signature] })
   const parsed = parseStatement(alone)
-  if (parsed.ok) return nothing('the statement is well formed')
-  if (parsed.refusal.reason !== 'malformed') return nothing('a text of this kind may be anything')
-  const what = `signed a ${kind} that is none: ${parsed.refusal.detail}`
+  if (parsed.ok) return provesNothing('the statement is well formed')
+  if (parsed.refusal.reason !== 'malformed')
+    return provesNothing('this kind of document has no required format')
+  const what = `signed a malformed ${kind} statement: ${parsed.refusal.detail}`
   return ok({ accused, epoch, what })
 }
 
@@ -330,7 +344,7 @@ function isRootSigned(kind: string): boolean {
   return kind === 'federation' || kind === 'genesis' || kind === 'key'
 }
 
-/** The site whose valid statement key has signed a text without a number. */
+/** Finds the site whose valid statement key signed a text that has no sequence number. */
 function authorOf(
   open: OpenNote,
   context: EvidenceContext,
@@ -345,22 +359,25 @@ function authorOf(
     const epoch = Number(/^s([1-9][0-9]{0,9})$/.exec(last)?.[1])
     if (!site || signature.name !== statementSignerName(site, epoch)) continue
     const member = context.keysOf(site)
-    const key = member && standingKey(member, epoch)
+    const key = member && newestKey(member, epoch)
     if (!key) return unknownSite(site, epoch)
     const verifier = { name: signature.name, publicKey: fromHex(key) ?? new Uint8Array() }
     const alone = { text: open.text, signatures: [signature] }
     if (verifyNote(alone, verifier)) return ok({ site, epoch, signature })
   }
-  return unsigned('the accused')
+  return unsigned('the accused site')
 }
 
-/** The newest key of an epoch. A thief may have an older one that was replaced. */
-function standingKey(member: MemberKeys, epoch: number): string | undefined {
+/** Returns the newest statement key of an epoch. Older keys may have been compromised. */
+function newestKey(member: MemberKeys, epoch: number): string | undefined {
   if (epoch === member.epoch) return member.keys.statement
   return member.retired.find((era) => era.epoch === epoch && era.endedBy === 0)?.keys.statement
 }
 
-function overcharge(evidence: EvidenceOf<'overcharge'>, context: EvidenceContext): Checked<Lie> {
+function overcharge(
+  evidence: EvidenceOf<'overcharge'>,
+  context: EvidenceContext,
+): Checked<Misbehavior> {
   const usage = openedAs('usage', evidence.usage, context)
   if (!usage.ok) return usage
   const hold = openedAs('hold', evidence.hold, context)
@@ -369,51 +386,55 @@ function overcharge(evidence: EvidenceOf<'overcharge'>, context: EvidenceContext
   if (!contract.ok) return contract
   const tariff = openedAs('tariff', evidence.tariff, context)
   if (!tariff.ok) return tariff
-  const [said, asked, terms, rates] = [
-    usage.value.said,
-    hold.value.said,
-    contract.value.said,
-    tariff.value.said,
+  const [claimed, reserved, terms, rates] = [
+    usage.value.body,
+    hold.value.body,
+    contract.value.body,
+    tariff.value.body,
   ]
-  if (terms.side !== 'offer') return nothing('the contract is not an offer')
-  const { from: host, to: home } = said
+  if (terms.side !== 'offer') return provesNothing('the contract statement is not an offer')
+  const { from: host, to: home } = claimed
   const belongs =
-    said.hold === hold.value.sid &&
-    asked.contract === contract.value.sid &&
+    claimed.hold === hold.value.sid &&
+    reserved.contract === contract.value.sid &&
     terms.tariff === tariff.value.sid &&
     rates.from === host &&
-    [asked, terms].every(({ from, to }) => from === home && to === host)
-  if (!belongs) return nothing('usage, hold, contract and tariff do not belong together')
-  const claim = { accused: host, epoch: said.e }
-  if (said.tasks > asked.tasks) {
-    const what = `claimed for ${said.tasks} tasks on a hold for ${asked.tasks}`
+    [reserved, terms].every(({ from, to }) => from === home && to === host)
+  if (!belongs)
+    return provesNothing(
+      'the usage, hold, contract and tariff statements do not refer to each other',
+    )
+  const claim = { accused: host, epoch: claimed.e }
+  if (claimed.tasks > reserved.tasks) {
+    const what = `claimed ${claimed.tasks} tasks on a hold for ${reserved.tasks}`
     return ok({ ...claim, what })
   }
-  const charge = price(rates, terms.factor_permille, said)
-  const due = charge > asked.amount ? asked.amount : charge
-  if (said.amount === due) return nothing('the amount is the price of the usage')
-  const what = `claimed ${said.amount} microcredits for what costs ${due} by its own tariff`
+  const charge = price(rates, terms.factor_permille, claimed)
+  const due = charge > reserved.amount ? reserved.amount : charge
+  if (claimed.amount === due) return provesNothing('the claimed amount is correct')
+  const what = `claimed ${claimed.amount} microcredits for usage that costs ${due} under its own tariff`
   return ok({ ...claim, what })
 }
 
-function fallingUsage(
+function decreasingUsage(
   { first, second }: EvidenceOf<'fell'>,
   context: EvidenceContext,
-): Checked<Lie> {
+): Checked<Misbehavior> {
   const one = openedAs('usage', first, context)
   if (!one.ok) return one
   const two = openedAs('usage', second, context)
   if (!two.ok) return two
-  const [before, after] = [one.value.said, two.value.said]
+  const [before, after] = [one.value.body, two.value.body]
   const { from: accused, to, e: epoch } = before
-  if (after.from !== accused || after.to !== to) return nothing('the claims are of two sequences')
-  if (after.e !== epoch) return nothing('the claims are of two epochs')
-  if (after.hold !== before.hold) return nothing('the claims are on two holds')
-  if (after.n <= before.n) return nothing('the second claim is not the later one')
+  if (after.from !== accused || after.to !== to)
+    return provesNothing('the claims belong to different sequences')
+  if (after.e !== epoch) return provesNothing('the claims belong to different epochs')
+  if (after.hold !== before.hold) return provesNothing('the claims are on different holds')
+  if (after.n <= before.n) return provesNothing('the second claim is not later than the first')
   const fields = ['tasks', 'core_s', 'gib_s', 'amount'] as const
   const field = fields.find((name) => after[name] < before[name])
-  if (!field) return nothing('nothing fell')
-  const what = `claimed ${field} ${before[field]} and later only ${after[field]} on one hold`
+  if (!field) return provesNothing('no claimed value decreased')
+  const what = `decreased its claim of ${field} from ${before[field]} to ${after[field]} on one hold`
   return ok({ accused, epoch, what })
 }
 
@@ -421,15 +442,15 @@ function openedAs<K extends 'usage' | 'hold' | 'contract' | 'tariff'>(
   kind: K,
   signed: string,
   context: EvidenceContext,
-): Checked<{ readonly said: StatementOf<K>; readonly sid: Hash }> {
+): Checked<{ readonly body: StatementOf<K>; readonly sid: Hash }> {
   const statement = opened(signed, context)
   if (!statement.ok) return statement
-  const { statement: said, sid } = statement.value
-  if (said.kind !== kind) return nothing(`expected a ${kind}, got a ${said.kind}`)
-  return ok({ said: said as StatementOf<K>, sid })
+  const { statement: body, sid } = statement.value
+  if (body.kind !== kind) return provesNothing(`expected a ${kind} statement, got ${body.kind}`)
+  return ok({ body: body as StatementOf<K>, sid })
 }
 
-function nothing(detail: string): Refused {
+function provesNothing(detail: string): Refused {
   return refuse({ reason: 'proves_nothing', detail })
 }
 
@@ -438,11 +459,11 @@ function unsigned(name: string): Refused {
 }
 
 function otherFederation(fed: string): Refused {
-  const detail = `of federation ${fed.slice(0, 16)}`
+  const detail = `it belongs to federation ${fed.slice(0, 16)}`
   return refuse({ reason: 'other_federation', detail })
 }
 
 function unknownSite(site: SiteName, epoch: number): Refused {
-  const detail = `no keys of ${site} in epoch ${epoch} are known`
+  const detail = `no known keys for ${site} in epoch ${epoch}`
   return refuse({ reason: 'unknown_site', detail })
 }

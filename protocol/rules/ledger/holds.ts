@@ -1,10 +1,9 @@
-// Rules for contracts and holds: a hold is asked, held, claimed, accepted, disputed and resolved.
-// Invariants: each function checks everything before it writes. A hold ends once. After the final
-// usage the statements of the two sites may cross. So `accepted` only rises, `asks` only falls, and
-// the hold is done when they meet. Both logs come to the same end, in whatever order the statements
-// arrive.
+// Rules for credit holds: contracts, requests, claims and their acceptance. Disputes are in
+// disputes.ts. Invariants: each function validates before it writes, and a hold ends once. After
+// the final usage, the two sites' statements may cross in transit. Therefore `accepted` only
+// increases, `asks` only decreases, and the hold is done when they meet. Both logs reach the same
+// result, in whatever order the statements arrive.
 
-import { verifySealed } from '../../base/envelope.ts'
 import type { Sid, SiteName } from '../../base/ids.ts'
 import { refuse } from '../../base/outcome.ts'
 import type { View } from '../../base/tables.ts'
@@ -21,16 +20,12 @@ import {
   exposure,
   fell,
   post,
-  proposalFor,
-  propose,
   tooMuch,
   unknownReference,
   wrongState,
   type Done,
   type Entry,
 } from './accounts.ts'
-import { erasOf, statementVerifiers } from './keys.ts'
-import { readRuling } from './ruling.ts'
 import type { StatementOf } from './statement.ts'
 import {
   account,
@@ -41,11 +36,12 @@ import {
 } from './tables.ts'
 import { price } from './tariff.ts'
 
-/** So many claims of one hold may wait for the home. A host with more must wait. */
+/** Maximum number of unaccepted claims per hold. At the limit, the host must wait. */
 export const openClaimsMax = 64
-/** Holds are asked within this time after their contract's offer, by the home's own dates. */
+/** Holds must be requested within this time of the contract offer, by the home's timestamps. */
 export const contractLifeMs = 30 * 86_400_000
 
+/** Records a home's contract offer, which must refer to a tariff of the host. */
 export function offerContract(
   view: View<LedgerTables>,
   statement: Extract<StatementOf<'contract'>, { readonly side: 'offer' }>,
@@ -71,6 +67,7 @@ export function offerContract(
   return done
 }
 
+/** Records the host's agreement to a contract offer. */
 export function agreeContract(
   view: View<LedgerTables>,
   statement: Extract<StatementOf<'contract'>, { readonly side: 'agree' }>,
@@ -78,10 +75,10 @@ export function agreeContract(
 ): Done {
   const contract = view.get('ledgerContracts', statement.contract)
   if (contract?.host !== statement.from || contract.home !== statement.to) {
-    return unknownReference(`offer of ${statement.to} to ${statement.from}`, statement.contract)
+    return unknownReference(`offer from ${statement.to} to ${statement.from}`, statement.contract)
   }
-  if (contract.agreed !== '') return wrongState('the contract is agreed already')
-  // The home may have forgotten an older offer, by a reconciliation that crosses this statement.
+  if (contract.agreed !== '') return wrongState('the contract is already agreed')
+  // The home may have purged an older offer in a reconciliation that crossed this statement.
   if (statement.at > contract.offeredEpochMs + contractLifeMs) {
     return wrongState('the contract was offered more than 30 days ago')
   }
@@ -89,6 +86,7 @@ export function agreeContract(
   return done
 }
 
+/** Records a home's request for a credit hold, against its credit or an allocation. */
 export function askHold(
   view: View<LedgerTables>,
   statement: StatementOf<'hold'>,
@@ -97,7 +95,7 @@ export function askHold(
   const { from: home, to: host } = statement
   const contract = view.get('ledgerContracts', statement.contract)
   if (contract?.home !== home || contract.host !== host) {
-    return unknownReference(`contract of ${home} with ${host}`, statement.contract)
+    return unknownReference(`contract between ${home} and ${host}`, statement.contract)
   }
   if (statement.at > contract.offeredEpochMs + contractLifeMs) {
     return wrongState('the contract was offered more than 30 days ago')
@@ -105,17 +103,17 @@ export function askHold(
   if (statement.tasks > contract.terms.tasks_max) {
     return tooMuch('tasks', contract.terms.tasks_max, statement.tasks)
   }
-  const books = account(view, host, home)
-  const room = microcreditsMax - books.posted - books.held - books.asked
-  if (statement.amount > room) return tooMuch('amount', room, statement.amount)
+  const current = account(view, host, home)
+  const headroom = microcreditsMax - current.posted - current.held - current.asked
+  if (statement.amount > headroom) return tooMuch('amount', headroom, statement.amount)
   const grant = statement.grant === '' ? undefined : view.get('ledgerGrants', statement.grant)
   if (statement.grant !== '') {
     if (grant?.grantee !== home) return unknownReference(`allocation of ${home}`, statement.grant)
-    // A restored hold was covered when it was issued, by answers of others that this log may lack.
+    // A restored hold was covered when issued, by responses that this log may be missing.
     const isNew = home === self && statement.e === openHead(view).epoch
-    const raised = isNew ? mayBeRaised(view, home, grant.sid) : 0n
+    const raised = isNew ? possibleIncrease(view, home, grant.sid) : 0n
     const free = clampMicrocredits(grant.amount - grant.held - grant.spent - raised)
-    // [LEDGER-11] Only the grantee's own log has all holds on the allocation.
+    // [LEDGER-11] Only the grantee's log contains all holds on the allocation.
     const over = isNew ? statement.amount > free : statement.amount > grant.amount
     if (over) return refuse({ reason: 'over_grant', free, amount: statement.amount })
     const sums = microcreditsMax - grant.held - grant.spent
@@ -145,15 +143,15 @@ export function askHold(
     clause: zeroMicrocredits,
   })
   if (grant) useGrant(view, grant, { held: statement.amount })
-  else post(view, books, { asked: statement.amount })
+  else post(view, current, { asked: statement.amount })
   return done
 }
 
 /**
- * How much more holds that are done may still cost an allocation, by statements on their way: the
- * home's own proposals, and a ruling. After a reconciliation there are none.
+ * Returns how much more finished holds could still cost an allocation through statements in
+ * transit: the home's proposals, or a ruling. A reconciliation rules these out.
  */
-function mayBeRaised(view: View<LedgerTables>, home: SiteName, grant: Sid): bigint {
+function possibleIncrease(view: View<LedgerTables>, home: SiteName, grant: Sid): bigint {
   const proposed = new Map<Sid, bigint>()
   for (const [, one] of view.entries('ledgerProposals')) {
     if (one.kind !== 'resolve' || one.from !== home) continue
@@ -163,12 +161,13 @@ function mayBeRaised(view: View<LedgerTables>, home: SiteName, grant: Sid): bigi
   for (const [, hold] of view.entries('ledgerHolds')) {
     if (hold.grant !== grant || hold.state !== 'done') continue
     const arbiter = view.get('ledgerContracts', hold.contract)?.terms.arbiter ?? ''
-    const most = arbiter === '' ? (proposed.get(hold.sid) ?? 0n) : hold.claimed
-    if (most > hold.accepted) sum += most - hold.accepted
+    const max = arbiter === '' ? (proposed.get(hold.sid) ?? 0n) : hold.claimed
+    if (max > hold.accepted) sum += max - hold.accepted
   }
   return sum
 }
 
+/** Applies the host's response to a requested hold: `held` or `declined`. */
 export function answerHold(
   view: View<LedgerTables>,
   statement: StatementOf<'held' | 'declined'>,
@@ -177,7 +176,8 @@ export function answerHold(
   const { from: host, to: home } = statement
   const hold = holdBetween(view, statement.hold, { home, host })
   if (!hold) return unknownReference(`hold of ${home} at ${host}`, statement.hold)
-  if (hold.state !== 'asked') return wrongState(`the hold is ${hold.state}, not asked`)
+  if (hold.state !== 'asked')
+    return wrongState(`the hold is in state ${hold.state}, expected asked`)
   const grant = grantOf(view, hold)
   if (statement.kind === 'declined') {
     view.put('ledgerHolds', hold.sid, { ...hold, state: 'declined', endedIndex: index })
@@ -185,9 +185,9 @@ export function answerHold(
     else post(view, account(view, host, home), { asked: -hold.amount })
     return done
   }
-  // A hold may arrive with its contract's offer. It counts only once the host has agreed.
+  // A hold may arrive with its contract offer, but is valid only after the host has agreed.
   if (view.get('ledgerContracts', hold.contract)?.agreed === '') {
-    return wrongState('the contract is not agreed by the host')
+    return wrongState('the host has not agreed to the contract')
   }
   if (host === self && host !== home) {
     if (view.get('ledgerFrozen', home)) return refuse({ reason: 'frozen', site: home })
@@ -202,6 +202,7 @@ export function answerHold(
   return done
 }
 
+/** Applies the host's cumulative claim, which must match the tariff. */
 export function claimUsage(
   view: View<LedgerTables>,
   statement: StatementOf<'usage'>,
@@ -210,15 +211,15 @@ export function claimUsage(
   const { from: host, to: home } = statement
   const hold = holdBetween(view, statement.hold, { home, host })
   if (!hold) return unknownReference(`hold of ${home} at ${host}`, statement.hold)
-  if (hold.state !== 'held') return wrongState(`the hold is ${hold.state}, not held`)
-  if (hold.claimedFinal === 1) return wrongState('the final usage is claimed already')
+  if (hold.state !== 'held') return wrongState(`the hold is in state ${hold.state}, expected held`)
+  if (hold.claimedFinal === 1) return wrongState('the final usage has already been claimed')
   for (const field of ['tasks', 'core_s', 'gib_s'] as const) {
     if (statement[field] < hold.used[field]) return fell(field, hold.used[field], statement[field])
   }
   if (statement.amount < hold.claimed) return fell('amount', hold.claimed, statement.amount)
   if (statement.tasks > hold.tasks) return tooMuch('tasks', hold.tasks, statement.tasks)
   if (hold.claims.length >= openClaimsMax) {
-    return tooMuch('claims not yet accepted', openClaimsMax, hold.claims.length + 1)
+    return tooMuch('the number of unaccepted claims', openClaimsMax, hold.claims.length + 1)
   }
   const expected = chargeFor(view, hold, statement)
   if (statement.amount !== expected) {
@@ -238,12 +239,12 @@ export function claimUsage(
   if (hold.grant === '') {
     post(view, account(view, host, home), { claimed: statement.amount - hold.claimed })
   }
-  // All of it may be accepted already. In the other log that `accept` may arrive only after this.
-  if (statement.final === 1) approach(view, claimed, {}, entry)
+  // The full amount may already be accepted. The other log may see that `accept` only later.
+  if (statement.final === 1) converge(view, claimed, {}, entry)
   return done
 }
 
-/** [LEDGER-9] Applies the tariff to the usage. The host loses what goes beyond the hold. */
+/** [LEDGER-9] Applies the tariff to the usage. The charge is capped at the amount of the hold. */
 export function chargeFor(
   view: View<LedgerTables>,
   hold: HoldRecord,
@@ -256,6 +257,7 @@ export function chargeFor(
   return charge > hold.amount ? hold.amount : charge
 }
 
+/** Applies the home's acceptance of a claim, which transfers credit. */
 export function acceptUsage(
   view: View<LedgerTables>,
   statement: StatementOf<'accept'>,
@@ -265,44 +267,44 @@ export function acceptUsage(
   const hold = holdBetween(view, statement.hold, { home, host })
   if (!hold) return unknownReference(`hold of ${home} at ${host}`, statement.hold)
   if (!mayBeAccepted(hold, statement.from === entry.self)) {
-    return wrongState(`the hold is ${hold.state}, not held`)
+    return wrongState(`the hold is in state ${hold.state}, expected held`)
   }
   const at = hold.claims.findIndex(({ sid }) => sid === statement.usage)
   const claim = hold.claims[at]
-  if (!claim) return unknownReference('usage not older than the last accepted one', statement.usage)
-  // The host may have agreed to more meanwhile, by a statement that crosses this one.
+  if (!claim) return unknownReference('(or superseded) usage claim', statement.usage)
+  // The host may have agreed to a higher amount in a statement that crossed this one.
   if (statement.amount < hold.accepted && hold.claimedFinal === 0) {
     return fell('amount', hold.accepted, statement.amount)
   }
   if (statement.amount > claim.amount) return tooMuch('amount', claim.amount, statement.amount)
   const settles = claim.final === 1 && statement.amount === claim.amount
   if (statement.final !== (settles ? 1 : 0)) {
-    return wrongState('final means: a final usage, accepted in full')
+    return wrongState('final must be set if and only if a final usage is accepted in full')
   }
-  // The final claim stays, since other statements about it may be on their way.
-  approach(view, { ...hold, claims: hold.claims.slice(at) }, { accepted: statement.amount }, entry)
+  // Retain the final claim, because other statements about it may be in transit.
+  converge(view, { ...hold, claims: hold.claims.slice(at) }, { accepted: statement.amount }, entry)
   return done
 }
 
 /**
- * Whether a hold still takes an `accept`. One that the other side has ended takes statements that
- * crossed that end, but this site issues no more.
+ * Checks whether a hold can still receive an `accept`. After a hold has ended, the other site's
+ * statements that crossed the end are still valid, but this site issues no more.
  */
-function mayBeAccepted({ state, claimedFinal }: HoldRecord, own: boolean): boolean {
+export function mayBeAccepted({ state, claimedFinal }: HoldRecord, own: boolean): boolean {
   return state === 'held' || (!own && state === 'done' && claimedFinal === 1)
 }
 
-/** Moves `accepted` and `asks` towards one another, and books the difference. */
-function approach(
+/** Moves `accepted` and `asks` toward each other, and posts the difference. */
+export function converge(
   view: View<LedgerTables>,
   hold: HoldRecord,
-  word: { readonly accepted?: bigint; readonly asks?: bigint; readonly disputed?: string },
+  change: { readonly accepted?: bigint; readonly asks?: bigint; readonly disputed?: string },
   { index }: Entry,
 ): void {
   const before = view.get('ledgerHolds', hold.sid) ?? hold
-  const accepted = microcredits(largest(before.accepted, word.accepted ?? 0n))
+  const accepted = microcredits(largest(before.accepted, change.accepted ?? 0n))
   const asks = microcredits(
-    word.asks !== undefined && word.asks < hold.asks ? word.asks : hold.asks,
+    change.asks !== undefined && change.asks < hold.asks ? change.asks : hold.asks,
   )
   const isOver = hold.claimedFinal === 1 && accepted >= asks
   view.put('ledgerHolds', hold.sid, {
@@ -311,10 +313,10 @@ function approach(
     asks,
     state: isOver ? 'done' : 'held',
     endedIndex: isOver && before.state !== 'done' ? index : before.endedIndex,
-    disputed: isOver ? '' : (word.disputed ?? hold.disputed),
+    disputed: isOver ? '' : (change.disputed ?? hold.disputed),
   })
   const moved = accepted - before.accepted
-  // From the moment the numbers meet, the rest of the hold and of the claim is free.
+  // Once the amounts meet, the remainder of the hold and of the claim is released.
   const heldBefore = before.state === 'done' ? 0n : before.amount - before.accepted
   const heldNow = isOver ? 0n : before.amount - accepted
   const claimedBefore = before.state === 'done' ? 0n : before.claimed - before.accepted
@@ -330,127 +332,14 @@ function approach(
   }
 }
 
-/** The same statement accepts the part that the home does not contest. */
-export function disputeUsage(
-  view: View<LedgerTables>,
-  statement: StatementOf<'dispute'>,
-  entry: Entry,
-): Done {
-  const { from: home, to: host } = statement
-  const hold = holdBetween(view, statement.hold, { home, host })
-  if (!hold) return unknownReference(`hold of ${home} at ${host}`, statement.hold)
-  if (!mayBeAccepted(hold, home === entry.self)) return wrongState('the hold has ended')
-  const claim = hold.claims.find(({ sid, final }) => sid === statement.usage && final === 1)
-  if (!claim) return unknownReference('final usage', statement.usage)
-  const { contested, reason } = statement
-  if (contested > claim.amount) return tooMuch('contested', claim.amount, contested)
-  const disputed = reason || '-'
-  approach(view, hold, { accepted: claim.amount - contested, disputed }, entry)
-  return done
-}
-
-export function resolveHold(
-  view: View<LedgerTables>,
-  statement: StatementOf<'resolve'>,
-  entry: Entry,
-): Done {
-  if (statement.side === 'agree') {
-    const proposal = proposalFor(view, statement.resolve, statement)
-    if (proposal?.kind !== 'resolve') return unknownReference('proposal', statement.resolve)
-    const hold = view.get('ledgerHolds', proposal.hold)
-    // A hold that had ended on both sides when they reconciled does not change any more.
-    if (statement.from === entry.self && (!hold || !mayBeAccepted(hold, true))) {
-      return wrongState('the hold has ended')
-    }
-    if (hold) approach(view, hold, { accepted: proposal.amount, asks: proposal.amount }, entry)
-    view.remove('ledgerProposals', statement.resolve)
-    return done
-  }
-  const hold = view.get('ledgerHolds', statement.hold)
-  const parties =
-    hold &&
-    (hold.home === statement.from
-      ? hold.host === statement.to
-      : hold.host === statement.from && hold.home === statement.to)
-  if (!hold || !parties) {
-    return unknownReference(`hold of ${statement.from} and ${statement.to}`, statement.hold)
-  }
-  if (hold.claimedFinal === 0) return wrongState('there is no final usage yet')
-  if (!mayBeAccepted(hold, statement.from === entry.self)) return wrongState('the hold has ended')
-  if (statement.amount > hold.claimed) return tooMuch('amount', hold.claimed, statement.amount)
-  switch (statement.side) {
-    case 'offer':
-      return propose(view, entry, statement.n, {
-        kind: 'resolve',
-        from: statement.from,
-        to: statement.to,
-        hold: hold.sid,
-        amount: statement.amount,
-        atEpochMs: statement.at,
-      })
-    case 'forgive':
-      if (statement.from !== hold.host) return wrongState('only the host can ask for less')
-      approach(view, hold, { asks: statement.amount }, entry)
-      return done
-    case 'ruling':
-      return ruled(view, hold, statement, entry)
-    case 'clause':
-      return clauseDue(view, hold, statement)
-  }
-}
-
-type Resolve<Side> = Extract<StatementOf<'resolve'>, { readonly side: Side }>
-
-/** The arbiter's ruling ends the hold, whichever of the two sites logs it. */
-function ruled(
-  view: View<LedgerTables>,
-  hold: HoldRecord,
-  said: Resolve<'ruling'>,
-  entry: Entry,
-): Done {
-  const arbiter = view.get('ledgerContracts', hold.contract)?.terms.arbiter ?? ''
-  if (arbiter === '') return wrongState('the contract names no arbiter')
-  const read = readRuling(said.note)
-  if (!read.ok) return read
-  const { ruling, sealed } = read.value
-  const same =
-    ruling.fed === openHead(view).federation &&
-    ruling.hold === hold.sid &&
-    ruling.amount === said.amount
-  if (!same) return wrongState('the ruling is about something else')
-  const member = view.get('ledgerMembers', arbiter)
-  const epochs = member ? new Set(erasOf(member).map(({ epoch }) => epoch)) : new Set<number>()
-  const isSigned = [...epochs].some((epoch) =>
-    statementVerifiers(view, arbiter, epoch).some(
-      (verifier) => sealed.signerName === verifier.name && verifySealed(sealed, verifier),
-    ),
-  )
-  if (!isSigned) {
-    return refuse({ reason: 'bad_signature', signer: sealed.signerName, expected: arbiter })
-  }
-  approach(view, hold, { accepted: said.amount, asks: said.amount }, entry)
-  return done
-}
-
-/** [LEDGER-12] At most the agreed part of the hold. Only an `accept` of the home moves money. */
-function clauseDue(view: View<LedgerTables>, hold: HoldRecord, said: Resolve<'clause'>): Done {
-  if (said.from !== hold.host) return wrongState('only the host can call for the clause')
-  const claim = hold.claims.find(({ sid, final }) => sid === said.usage && final === 1)
-  if (!claim) return unknownReference('final usage', said.usage)
-  const most = clauseMax(view, hold)
-  if (said.amount > most) return tooMuch('amount by the clause', most, said.amount)
-  const clause = microcredits(largest(hold.clause, said.amount))
-  view.put('ledgerHolds', hold.sid, { ...hold, clause })
-  return done
-}
-
-/** How much counts as accepted by the contract's clause; 0 without one. */
+/** Returns the amount that is deemed accepted under the contract's clause; 0 if it has none. */
 export function clauseMax(view: View<LedgerTables>, hold: HoldRecord): Microcredits {
   const part = view.get('ledgerContracts', hold.contract)?.terms.auto_permille ?? 0
-  const most = (hold.amount * BigInt(part)) / 1_000n
-  return microcredits(most < hold.claimed ? most : hold.claimed)
+  const max = (hold.amount * BigInt(part)) / 1_000n
+  return microcredits(max < hold.claimed ? max : hold.claimed)
 }
 
+/** Releases a hold on which the host has claimed nothing. */
 export function voidHold(
   view: View<LedgerTables>,
   statement: StatementOf<'void'>,
@@ -459,8 +348,8 @@ export function voidHold(
   const { from: host, to: home } = statement
   const hold = holdBetween(view, statement.hold, { home, host })
   if (!hold) return unknownReference(`hold of ${home} at ${host}`, statement.hold)
-  if (hold.state !== 'held') return wrongState(`the hold is ${hold.state}, not held`)
-  if (hold.claims.length > 0) return wrongState('usage is claimed already')
+  if (hold.state !== 'held') return wrongState(`the hold is in state ${hold.state}, expected held`)
+  if (hold.claims.length > 0) return wrongState('usage has already been claimed')
   view.put('ledgerHolds', hold.sid, { ...hold, state: 'void', endedIndex: index })
   const grant = grantOf(view, hold)
   if (grant) useGrant(view, grant, { held: -hold.amount })
@@ -468,7 +357,8 @@ export function voidHold(
   return done
 }
 
-function holdBetween(
+/** Returns the hold with this sid, if it is between the given home and host. */
+export function holdBetween(
   view: View<LedgerTables>,
   sid: Sid,
   sites: { readonly home: SiteName; readonly host: SiteName },
@@ -481,7 +371,7 @@ function grantOf(view: View<LedgerTables>, { grant }: HoldRecord): GrantRecord |
   return grant === '' ? undefined : view.get('ledgerGrants', grant)
 }
 
-/** Books on an allocation what a hold uses of it, as far as this log knows. */
+/** Posts a hold's effect on an allocation, as seen by this log. */
 function useGrant(
   view: View<LedgerTables>,
   { sid }: GrantRecord,
@@ -496,6 +386,6 @@ function useGrant(
   })
 }
 
-function largest(left: bigint, right: bigint): bigint {
+export function largest(left: bigint, right: bigint): bigint {
   return left > right ? left : right
 }

@@ -1,6 +1,6 @@
-// Finds the key that counts for a statement. A site's keys change with an epoch, or within one by a
-// `key` statement of its root key. The numbers of the statements decide, never a clock. So a
-// replaced key signs nothing new, and its earlier signatures stay valid.
+// Finds the key that is valid for a statement. A site's keys change with a new epoch, or within an
+// epoch by a `key` statement signed with its root key. Validity depends on statement numbers, never
+// on a clock, so a replaced key cannot sign new statements while its earlier signatures stay valid.
 
 import { checkPublicKey, fromHex } from '../../base/crypto.ts'
 import type { FederationId, SiteName } from '../../base/ids.ts'
@@ -18,18 +18,18 @@ import {
 } from './statement.ts'
 import type { LedgerTables, MemberKeys, RetiredKeys } from './tables.ts'
 
-/** The place of a statement, as far as it decides about keys. */
+/** The part of a statement's sequence position that determines its key. */
 export interface KeyPlace {
   readonly e: number
   readonly to: string
   readonly n: number
 }
 
-/** The keys of `member` for a statement at that place; undefined for an epoch it has not had. */
-export function keysAt(member: MemberKeys, place: KeyPlace): SiteKeys | undefined {
-  const covering = member.retired.find((one) => one.epoch === place.e && covers(one, place))
+/** Returns the keys of `member` that are valid at a position, or undefined for an unknown epoch. */
+export function keysAt(member: MemberKeys, position: KeyPlace): SiteKeys | undefined {
+  const covering = member.retired.find((one) => one.epoch === position.e && covers(one, position))
   if (covering) return covering.keys
-  return place.e === member.epoch ? member.keys : undefined
+  return position.e === member.epoch ? member.keys : undefined
 }
 
 function covers({ endedBy, last }: RetiredKeys, { to, n }: KeyPlace): boolean {
@@ -39,15 +39,20 @@ function covers({ endedBy, last }: RetiredKeys, { to, n }: KeyPlace): boolean {
 }
 
 /**
- * The keys of `member` after a `key` statement. It ends the keys that counted for its own number:
- * those of the epoch, or of a part of it if it arrives late.
+ * Applies a `key` statement to `member`. It retires the keys that were valid at its own number,
+ * which are not the current ones if the statement arrives late.
  */
-export function withKeys(member: MemberKeys, said: StatementOf<'key'>): MemberKeys {
-  const { statement, witness, last } = said
-  const ended = (keys: SiteKeys): RetiredKeys => ({ epoch: said.e, keys, endedBy: said.n, last })
+export function withKeys(member: MemberKeys, change: StatementOf<'key'>): MemberKeys {
+  const { statement, witness, last } = change
+  const ended = (keys: SiteKeys): RetiredKeys => ({
+    epoch: change.e,
+    keys,
+    endedBy: change.n,
+    last,
+  })
   const after = (keys: SiteKeys): SiteKeys => ({ ...keys, statement, witness })
   const at = member.retired.findIndex(
-    ({ epoch, endedBy }) => epoch === said.e && (endedBy === 0 || endedBy > said.n),
+    ({ epoch, endedBy }) => epoch === change.e && (endedBy === 0 || endedBy > change.n),
   )
   const era = member.retired[at]
   if (!era) {
@@ -58,7 +63,7 @@ export function withKeys(member: MemberKeys, said: StatementOf<'key'>): MemberKe
   return { ...member, retired: member.retired.toSpliced(at, 1, ...split) }
 }
 
-/** All statement keys of `site` in `epoch`, the newest first: for texts without a number. */
+/** Returns all statement keys of `site` in `epoch`, newest first, for unnumbered documents. */
 export function statementVerifiers(
   view: View<LedgerTables>,
   site: SiteName,
@@ -72,7 +77,7 @@ export function statementVerifiers(
     .map(({ keys }) => ({ name, publicKey: bytesOf(keys.statement) }))
 }
 
-/** The key that signs the checkpoints of `site` in `epoch`. */
+/** Returns the key that signs the checkpoints of `site` in `epoch`. */
 export function logVerifier(
   member: MemberKeys,
   site: SiteName,
@@ -83,12 +88,12 @@ export function logVerifier(
   return { name: logOrigin(site, at.fed, at.epoch), publicKey: bytesOf(era.keys.log) }
 }
 
-/** All keys that a site has had, the newest first. */
+/** Returns a site's key history, newest first. */
 export function erasOf(member: MemberKeys): { readonly epoch: number; readonly keys: SiteKeys }[] {
   return [{ epoch: member.epoch, keys: member.keys }, ...member.retired.toReversed()]
 }
 
-/** The keys with which a site has cosigned, the newest first. */
+/** Returns a site's witness keys, newest first. */
 export function witnessVerifiersOf(site: SiteName, member: MemberKeys): Verifier[] {
   return erasOf(member).map(({ epoch, keys }) => ({
     name: witnessSignerName(site, epoch),
@@ -96,11 +101,11 @@ export function witnessVerifiersOf(site: SiteName, member: MemberKeys): Verifier
   }))
 }
 
-/** Each key is canonical and of prime order, and no two are the same: a key has one purpose. */
+/** Checks that each key is canonical and of prime order, and that no key serves two purposes. */
 export function checkKeys(root: string, keys: SiteKeys): Outcome<Uint8Array, LedgerRefusal> {
   const all = [root, keys.log, keys.statement, keys.witness, keys.network]
   if (new Set(all).size !== all.length) {
-    return refuse({ reason: 'bad_key', detail: 'one key stands for two purposes' })
+    return refuse({ reason: 'bad_key', detail: 'the same key is used for two purposes' })
   }
   for (const text of all.slice(1)) {
     const key = keyOf(text)

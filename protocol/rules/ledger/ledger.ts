@@ -1,7 +1,7 @@
-// The ledger: opens a log, issues statements, and receives those of other sites. The live node and
-// the offline audit use the same functions. Invariants: a refusal writes nothing. A site checks its
-// own statements by the same rules as a receiver. Two logs with the same statements of a pair have
-// the same accounts of it.
+// The ledger interface: opens a log, issues statements, and receives those of other sites. The
+// daemon and the offline audit use the same functions. Invariants: a refusal writes nothing. A site
+// validates its own statements by the same rules as a receiver. Two logs with the same statements
+// between a pair of sites have the same accounts for that pair.
 
 import { assert } from '../../base/assert.ts'
 import { toHex } from '../../base/crypto.ts'
@@ -62,8 +62,8 @@ export interface Logged<S extends Statement = Statement> {
 export type Received =
   | ({ readonly kind: 'received' } & Logged<PairStatement>)
   /**
-   * It was logged before, and nothing has changed. `compared` is false when it is too old to
-   * compare the bytes.
+   * The statement was already logged, and nothing changed. `compared` is false if it is too old for
+   * its bytes to be compared.
    */
   | {
       readonly kind: 'duplicate'
@@ -79,23 +79,23 @@ export interface OpenedLedger {
 
 type Sealed<Id> = Outcome<{ readonly note: string; readonly sid: Id }, LedgerRefusal>
 
-/** Signs the federation's statement, for the founder. Its sid is the federation's id. */
+/** Signs the `federation` statement as the founder. Its sid is the federation id. */
 export function sealFederation(
   root: Signer,
-  said: {
+  fields: {
     readonly name: string
     readonly founder: SiteName
     readonly nonce: string
     readonly at: number
   },
 ): Sealed<FederationId> {
-  return sealed({ kind: 'federation', ...said, root: toHex(root.key.publicKey) }, root)
+  return sealed({ kind: 'federation', ...fields, root: toHex(root.key.publicKey) }, root)
 }
 
-/** Signs the genesis of an epoch with the site's root key. Epoch 1 has no previous one. */
+/** Signs the genesis of an epoch with the site's root key. `after` is absent for epoch 1. */
 export function sealGenesis(
   root: Signer,
-  said: {
+  fields: {
     readonly fed: FederationId
     readonly site: SiteName
     readonly keys: SiteKeys
@@ -110,23 +110,25 @@ export function sealGenesis(
   return sealed(
     {
       kind: 'genesis',
-      e: (said.after?.epoch ?? 0) + 1,
-      fed: said.fed,
-      from: said.site,
+      e: (fields.after?.epoch ?? 0) + 1,
+      fed: fields.fed,
+      from: fields.site,
       to: everybody,
       n: 1,
       prev: '',
-      at: said.at,
+      at: fields.at,
       root: toHex(root.key.publicKey),
-      keys: said.keys,
-      previous: said.after?.genesis ?? '',
-      closes: said.after?.closes ?? [],
+      keys: fields.keys,
+      previous: fields.after?.genesis ?? '',
+      closes: fields.after?.closes ?? [],
     },
     root,
   )
 }
 
-/** Writes entry 0 (federation) and entry 1 (own genesis) of `self`'s log; refused if it is open. */
+/**
+ * Opens the log of `self` with entry 0 (federation) and entry 1 (genesis). Fails if already open.
+ */
 export function openLedger(
   view: View<LedgerTables>,
   self: SiteName,
@@ -138,7 +140,7 @@ export function openLedger(
   if (!genesis.ok) return genesis
   const { statement, sid } = genesis.value
   if (statement.kind !== 'genesis' || statement.from !== self) {
-    return refuse({ reason: 'misdirected', detail: `entry 1 is the genesis of ${self}` })
+    return refuse({ reason: 'misdirected', detail: `entry 1 must be the genesis of ${self}` })
   }
   const trial = tentative(view)
   const first = logFederation(trial.view, self, federation.value, checkNow)
@@ -150,15 +152,15 @@ export function openLedger(
 }
 
 /**
- * Logs the policy that admits a site (none for the founder) and the site's genesis. One that is in
- * the log already is passed over. For `self` only the policy is new.
+ * Logs the policy that admits a site (none for the founder) and the site's genesis. Skips either if
+ * it is already logged, so for `self` only the policy is new.
  */
 export function admitMember(
   view: View<LedgerTables>,
   self: SiteName,
   notes: { readonly policy?: string; readonly genesis: string },
 ): Outcome<{ readonly site: SiteName; readonly logged: readonly Logged[] }, LedgerRefusal> {
-  assert(openHead(view).site === self, 'a site writes its own log only')
+  assert(openHead(view).site === self, 'a site must write only its own log')
   const genesis = parseStatement(notes.genesis)
   if (!genesis.ok) return genesis
   const member = genesis.value.statement
@@ -186,8 +188,8 @@ export function admitMember(
 }
 
 /**
- * Logs a public statement, in any order and with gaps: of another member, or the site's own of an
- * earlier epoch.
+ * Logs a public statement of another member, or a local one from an earlier epoch. These may arrive
+ * in any order and with gaps.
  */
 export function logPublic(
   view: View<LedgerTables>,
@@ -198,11 +200,11 @@ export function logPublic(
   LedgerRefusal
 > {
   const { site, epoch } = openHead(view)
-  assert(site === self, 'a site writes its own log only')
+  assert(site === self, 'a site must write only its own log')
   const parsed = parseStatement(note)
   if (!parsed.ok) return parsed
   const { statement, sid } = parsed.value
-  // A first genesis arrives with its admission, and own statements of this epoch are issued.
+  // A first genesis comes with its admission; local statements of this epoch are only issued.
   const isOther =
     isToEverybody(statement) &&
     !(statement.from === self && statement.e >= epoch) &&
@@ -214,25 +216,25 @@ export function logPublic(
   return entry.ok ? ok({ sid, duplicate: entry.value.kind === 'duplicate', statement }) : entry
 }
 
-/** Begins the next epoch of `self`'s own log, with a genesis that its root key signed. */
+/** Starts the next epoch of the log of `self`, with a genesis signed by its root key. */
 export function openEpoch(
   view: View<LedgerTables>,
   self: SiteName,
   note: string,
 ): Outcome<Logged<GenesisStatement>, LedgerRefusal> {
   const { site, epoch } = openHead(view)
-  assert(site === self, 'a site writes its own log only')
+  assert(site === self, 'a site must write only its own log')
   return logOwn(view, note, 'genesis', epoch + 1)
 }
 
-/** Replaces `self`'s own statement and witness keys, by a statement that its root key signed. */
+/** Replaces the statement and witness keys of `self`, with a statement signed by its root key. */
 export function changeKeys(
   view: View<LedgerTables>,
   self: SiteName,
   note: string,
 ): Outcome<Logged<KeyStatement>, LedgerRefusal> {
   const { site, epoch } = openHead(view)
-  assert(site === self, 'a site writes its own log only')
+  assert(site === self, 'a site must write only its own log')
   return logOwn(view, note, 'key', epoch)
 }
 
@@ -252,20 +254,23 @@ function logOwn<K extends 'genesis' | 'key'>(
     statement.from !== site ||
     statement.e !== epoch
   ) {
-    return misdirected(`expected a ${kind} of ${site} in epoch ${epoch}, got ${statement.kind}`)
+    return misdirected(
+      `expected a ${kind} statement of ${site} in epoch ${epoch}, got ${statement.kind}`,
+    )
   }
   const entry = logPlaced(view, parsed.value, checkNow)
   if (!entry.ok) return entry
-  if (entry.value.kind !== 'logged') return misdirected(`this ${kind} is in the log already`)
+  if (entry.value.kind !== 'logged')
+    return misdirected(`this ${kind} statement is already in the log`)
   const own = statement as Extract<Statement, { readonly kind: K }>
   return ok(loggedAt(parsed.value, own, entry.value))
 }
 
-/** Signs a `key` statement with the root key, with the next number of the public sequence. */
+/** Signs a `key` statement with the root key, using the next number of the public sequence. */
 export function sealKeys(
   view: View<LedgerTables>,
   root: Signer,
-  said: {
+  fields: {
     readonly statement: string
     readonly witness: string
     readonly last: readonly LastNumber[]
@@ -277,29 +282,32 @@ export function sealKeys(
   return sealed(
     {
       kind: 'key',
-      ...said,
+      ...fields,
       e: epoch,
       fed: federation,
       from: site,
       to: everybody,
       n: last.n + 1,
       prev: last.sid,
-      at: Math.max(said.at, last.at),
+      at: Math.max(fields.at, last.at),
     },
     root,
   )
 }
 
-/** Issues a statement: numbers and signs it, checks it as a receiver would, and appends it. */
+/** Issues a statement: numbers and signs it, validates it as a receiver would, and appends it. */
 export function issueStatement(
   view: View<LedgerTables>,
   signer: LedgerSigner,
   input: StatementInput,
 ): Outcome<Logged<PublicStatement | PairStatement>, LedgerRefusal> {
   const { site, epoch, federation } = openHead(view)
-  assert(signer.site === site && signer.epoch === epoch, 'a site writes its own log only')
+  assert(signer.site === site && signer.epoch === epoch, 'a site must write only its own log')
   const keys = view.get('ledgerMembers', site)?.keys
-  assert(keys?.statement === toHex(signer.statement.key.publicKey), 'the genesis names this key')
+  assert(
+    keys?.statement === toHex(signer.statement.key.publicKey),
+    'the signer must use the current statement key',
+  )
   const last = directionOf(view, site, input.to)
   const opens = last.e < epoch && input.kind === 'reconcile' && input.side === 'close'
   if (last.e !== epoch && !opens) {
@@ -313,7 +321,7 @@ export function issueStatement(
       from: site,
       n: opens ? 1 : last.n + 1,
       prev: opens ? '' : last.sid,
-      // If the clock was set back, the times of an honest site must still not fall.
+      // Timestamps in a sequence must not decrease, even if the clock was set back.
       at: Math.max(input.at, last.at),
     },
     signer.statement,
@@ -321,20 +329,23 @@ export function issueStatement(
   if (!parsed.ok) return parsed
   const entry = logPlaced(view, parsed.value, signedByUs)
   if (!entry.ok) return entry
-  assert(entry.value.kind === 'logged', 'a new number is no duplicate')
+  assert(entry.value.kind === 'logged', 'a newly numbered statement cannot be a duplicate')
   const { statement } = parsed.value
-  assert(isPublic(statement) || isBetweenSites(statement), 'an issued kind')
+  assert(
+    isPublic(statement) || isBetweenSites(statement),
+    'an issued statement must be public or between two sites',
+  )
   return ok(loggedAt(parsed.value, statement, entry.value))
 }
 
-/** Logs a statement of `from` to `self`. A `gap` refusal has the number to ask for. */
+/** Logs a statement from `from` to `self`. A `gap` refusal contains the number to request. */
 export function receiveStatement(
   view: View<LedgerTables>,
   self: SiteName,
   from: SiteName,
   note: string,
 ): Outcome<Received, LedgerRefusal> {
-  assert(openHead(view).site === self, 'a site writes its own log only')
+  assert(openHead(view).site === self, 'a site must write only its own log')
   const parsed = parseStatement(note)
   if (!parsed.ok) return parsed
   const { statement, sid } = parsed.value
@@ -344,7 +355,7 @@ export function receiveStatement(
     statement.to !== self ||
     from === self
   ) {
-    return misdirected(`expected a statement of ${from} to ${self}, got ${statement.kind}`)
+    return misdirected(`expected a statement from ${from} to ${self}, got ${statement.kind}`)
   }
   const entry = logPlaced(view, parsed.value, checkNow)
   if (!entry.ok) return entry
@@ -355,8 +366,8 @@ export function receiveStatement(
 }
 
 /**
- * Logs a statement between `self` and `peer`, of either site. So a restored site gets back what its
- * copy of the database lacks.
+ * Logs a statement between `self` and `peer`, issued by either. A restored site uses this to
+ * recover the statements that are missing from its backup.
  */
 export function restoreStatement(
   view: View<LedgerTables>,
@@ -364,7 +375,7 @@ export function restoreStatement(
   peer: SiteName,
   note: string,
 ): Outcome<Received, LedgerRefusal> {
-  assert(openHead(view).site === self, 'a site writes its own log only')
+  assert(openHead(view).site === self, 'a site must write only its own log')
   const parsed = parseStatement(note)
   if (!parsed.ok) return parsed
   const { statement, sid } = parsed.value
@@ -382,19 +393,19 @@ export function restoreStatement(
   return ok({ kind: 'received', ...loggedAt(parsed.value, statement, entry.value) })
 }
 
-/** Whether `self` has signed this statement, even if its log does not have it (any more). */
+/** Checks whether `self` signed this statement, even if it is not in the local log. */
 export function isOwnStatement(view: View<LedgerTables>, self: SiteName, note: string): boolean {
   const parsed = parseStatement(note)
   if (!parsed.ok || parsed.value.statement.kind === 'federation') return false
   return parsed.value.statement.from === self && isAuthentic(view, parsed.value)
 }
 
-/** The number of the next statement that this log expects from `from` to `to`. */
+/** Returns the number of the next statement that this log expects from `from` to `to`. */
 export function nextExpected(view: View<LedgerTables>, from: SiteName, to: SiteName): number {
   return directionOf(view, from, to).n + 1
 }
 
-/** The number of the last statement that `self` issued to `to`, 0 for none. */
+/** Returns the number of the last statement that `self` issued to `to`, or 0 if there is none. */
 export function lastIssued(view: View<LedgerTables>, self: SiteName, to: Addressee): number {
   return directionOf(view, self, to).n
 }

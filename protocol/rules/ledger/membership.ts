@@ -1,6 +1,6 @@
-// Encodes and checks what a site needs to join a federation: the token from a member, the
-// newcomer's request, and the answer. The token names the federation, and the newcomer checks the
-// answer from the founder on, statement by statement [MEMBER-3].
+// Encodes and validates the messages for joining a federation: the join token from a member, the
+// new site's request, and the response. The token identifies the federation, and the new site
+// verifies the response statement by statement, starting from the founder [MEMBER-3].
 
 import { fromBase64, sha256Hex, toBase64 } from '../../base/crypto.ts'
 import {
@@ -33,7 +33,7 @@ export const joinTokenPrefix = 'gridnode-join-v1.'
 export const secretBytes = 16
 export const joinTokenBytesMax = 8_192
 export const addressesMax = 16
-/** How many epochs and changes of keys of one site are logged and passed on. */
+/** Maximum number of epochs and key changes of one site that are logged and forwarded. */
 export const renewalsMax = 128
 
 const note = text({ bytesMax: limits.statementBytes })
@@ -49,25 +49,25 @@ export const joinTokenShape = record({
   federation: hash(),
   name: text({ bytesMax: 63 }),
   sponsor: siteName(),
-  /** The sponsor's network key, which the other side of the connection must prove. */
+  /** The sponsor's network key, with which the remote end of the connection must authenticate. */
   key: hex({ bytes: 32 }),
   addresses,
   secret: hex({ bytes: secretBytes }),
-  /** Epoch ms, by the sponsor's clock. */
+  /** Expiry time in milliseconds since 1970, by the sponsor's clock. */
   expires: epochMs,
 })
 export type JoinToken = Shaped<typeof joinTokenShape>
 
 export const joinRequestShape = record({
   secret: hex({ bytes: secretBytes }),
-  /** The newcomer's signed statement. A repeated request has the same one. */
+  /** The new site's signed genesis. A retried request contains the same one. */
   genesis: note,
   addresses,
 })
 export type JoinRequest = Shaped<typeof joinRequestShape>
 
 export const joinAnswerShape = record({
-  /** The federation's statement: its sid is the federation's id. */
+  /** The `federation` statement, whose sid is the federation id. */
   federation: note,
   members: list(
     record({
@@ -75,13 +75,13 @@ export const joinAnswerShape = record({
       /** The statement that admitted the site; '' for the founder. */
       policy: note,
       addresses,
-      /** The geneses of its later epochs and its changes of keys, in order. */
+      /** The genesis statements of its later epochs and its key changes, in order. */
       renewals: list(note, { max: renewalsMax }),
     }),
     { max: limits.sitesMax },
   ),
 })
-/** All members, the newcomer among them, in any order. */
+/** Lists all members, including the new site, in any order. */
 export type JoinResponse = Shaped<typeof joinAnswerShape>
 
 export function formatJoinToken(token: JoinToken): string {
@@ -89,16 +89,16 @@ export function formatJoinToken(token: JoinToken): string {
   return joinTokenPrefix + base64.replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', '')
 }
 
-/** [MEMBER-1] Accepts only a text that `formatJoinToken` could have made. */
+/** [MEMBER-1] Parses a join token. Accepts only the exact encoding of `formatJoinToken`. */
 export function parseJoinToken(token: string): Outcome<JoinToken, Malformed> {
   if (!token.startsWith(joinTokenPrefix)) {
-    return malformed(`expected a text that starts with ${joinTokenPrefix}`)
+    return malformed(`expected the prefix ${joinTokenPrefix}`)
   }
   if (token.length > joinTokenBytesMax) {
     return malformed(`expected at most ${joinTokenBytesMax} characters, got ${token.length}`)
   }
   const base64 = token.slice(joinTokenPrefix.length)
-  const broken = 'it is cut short or changed; copy it whole, on one line'
+  const broken = 'it is truncated or modified; copy the entire token on one line'
   if (!/^[A-Za-z0-9_-]+$/.test(base64)) return malformed(broken)
   const padding = '='.repeat((4 - (base64.length % 4)) % 4)
   const bytes = fromBase64(base64.replaceAll('-', '+').replaceAll('_', '/') + padding)
@@ -107,16 +107,16 @@ export function parseJoinToken(token: string): Outcome<JoinToken, Malformed> {
   const parsed = read(joinTokenShape, json, joinTokenBytesMax)
   if (parsed.ok) return parsed
   const { detail } = parsed.refusal
-  // A token that was cut is no JSON, but saying so would send people looking for the wrong thing.
+  // A truncated token is invalid JSON, but reporting that would mislead the user.
   return malformed(detail === notJson ? broken : `${broken} (${detail})`)
 }
 
-/** The valid ones among the addresses, which can be passed on to a newcomer. */
-export function readAddresses(said: readonly string[]): string[] {
-  return said.filter((one) => shaped(address, one).ok).slice(0, addressesMax)
+/** Returns the valid addresses, which can be forwarded to a new site. */
+export function readAddresses(candidates: readonly string[]): string[] {
+  return candidates.filter((one) => shaped(address, one).ok).slice(0, addressesMax)
 }
 
-/** [MEMBER-2] The hash of a secret, which is all that the sponsor keeps. */
+/** [MEMBER-2] Hashes a join secret. The sponsor stores only this hash. */
 export function secretHashOf(secret: string): Hash {
   return sha256Hex(secret)
 }
@@ -129,8 +129,8 @@ export function readJoinRequest(encoded: string): Outcome<JoinRequest, Malformed
   return read(joinRequestShape, encoded, 2 * limits.statementBytes)
 }
 
-export function encodeJoinAnswer(answer: JoinResponse): string {
-  return encode(unshape(answer))
+export function encodeJoinAnswer(response: JoinResponse): string {
+  return encode(unshape(response))
 }
 
 export function readJoinAnswer(encoded: string): Outcome<JoinResponse, Malformed> {

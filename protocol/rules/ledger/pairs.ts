@@ -1,7 +1,7 @@
-// Rules for what two sites agree on about their ledgers as a whole: a reconciliation, after which
-// both may forget what has ended, and the close of an epoch's sequence, after which a restored site
-// may issue statements again. Invariant: two logs with the same statements of a pair have the same
-// `pairState`.
+// Rules for `reconcile` statements between two sites: a reconciliation, after which both may purge
+// finished records, and the closing of an epoch's sequence, after which a restored site may issue
+// statements again. Invariant: two logs with the same statements between a pair of sites have the
+// same `pairState`.
 
 import { sha256Hex } from '../../base/crypto.ts'
 import { encode, type Value } from '../../base/encoding.ts'
@@ -29,17 +29,14 @@ import {
   type Proposal,
 } from './tables.ts'
 
-/** The newest statement of a sequence; number 0 of epoch 1 before the first. */
+/** Returns the newest statement of a sequence, or number 0 of epoch 1 if it is empty. */
 export function directionOf(view: View<LedgerTables>, from: SiteName, to: string): Direction {
   return view.get('ledgerDirections', directionKey(from, to)) ?? { e: 1, n: 0, sid: '', at: 0 }
 }
 
 type Counted = Pick<Direction, 'e' | 'n' | 'sid'>
 
-/**
- * The hash of everything that is open between two sites. `as` replaces the newest statement of one
- * sequence.
- */
+/** Hashes the open state between two sites. `as` overrides the newest statement of one sequence. */
 export function pairState(
   view: View<LedgerTables>,
   left: SiteName,
@@ -52,7 +49,7 @@ export function pairState(
     const { e, n, sid } = key === as.direction ? as.counted : directionOf(view, from, to)
     return [e, n, sid]
   }
-  const books = (creditor: SiteName, debtor: SiteName): Value => {
+  const sums = (creditor: SiteName, debtor: SiteName): Value => {
     const { posted, asked, held, claimed, settled } = account(view, creditor, debtor)
     const limit = view.get('ledgerCredits', directionKey(creditor, debtor))?.limit
     return [posted, asked, held, claimed, settled, limit ?? zeroMicrocredits].map(String)
@@ -73,8 +70,8 @@ export function pairState(
       two,
       sequence(one, two),
       sequence(two, one),
-      books(one, two),
-      books(two, one),
+      sums(one, two),
+      sums(two, one),
       holds,
     ]),
   )
@@ -107,45 +104,50 @@ export function reconcilePair(
 
 type Reconcile<Side> = Extract<StatementOf<'reconcile'>, { readonly side: Side }>
 
-function offer(view: View<LedgerTables>, said: Reconcile<'offer'>, entry: Entry): Done {
-  const { from, to } = said
+function offer(view: View<LedgerTables>, statement: Reconcile<'offer'>, entry: Entry): Done {
+  const { from, to } = statement
   const { index, self } = entry
-  // Only the author's own log must agree with the offer, unless it restores an old one.
-  if (from === self && said.e === openHead(view).epoch) {
-    const counted = { e: said.e, n: said.n - 1, sid: said.prev }
+  // Only the author's log must match the offer, and not when it restores an old one.
+  if (from === self && statement.e === openHead(view).epoch) {
+    const counted = { e: statement.e, n: statement.n - 1, sid: statement.prev }
     const state = pairState(view, from, to, { direction: directionKey(from, to), counted })
     const received = directionOf(view, to, from).n
-    const same = said.issued === said.n - 1 && said.received === received && said.state === state
-    if (!same) return wrongState('the offer is not what this log says of the pair')
+    const same =
+      statement.issued === statement.n - 1 &&
+      statement.received === received &&
+      statement.state === state
+    if (!same) return wrongState('the offer does not match the state of the pair in this log')
   }
-  return propose(view, entry, said.n, {
+  return propose(view, entry, statement.n, {
     kind: 'reconcile',
     from,
     to,
-    e: said.e,
-    prev: said.prev,
-    state: said.state,
+    e: statement.e,
+    prev: statement.prev,
+    state: statement.state,
     index,
-    atEpochMs: said.at,
+    atEpochMs: statement.at,
   })
 }
 
-/** Both logs had the same state, and nothing was under way. So what had ended may be forgotten. */
+/**
+ * Applies an agreement. Both logs matched with nothing in transit, so finished records are purged.
+ */
 function agree(
   view: View<LedgerTables>,
-  said: Reconcile<'agree'>,
+  statement: Reconcile<'agree'>,
   { sid, index, self }: Entry,
 ): Done {
-  const proposal = proposalFor(view, said.reconcile, said)
-  const isNew = said.from === self && said.e === openHead(view).epoch
+  const proposal = proposalFor(view, statement.reconcile, statement)
+  const isNew = statement.from === self && statement.e === openHead(view).epoch
   if (proposal?.kind !== 'reconcile') {
-    // Newer offers of ours may have crossed it. What the other site forgets now, neither can use.
-    return isNew ? unknownReference('reconciliation', said.reconcile) : done
+    // Newer local offers may have crossed it. Neither site can use what the other now purges.
+    return isNew ? unknownReference('reconciliation', statement.reconcile) : done
   }
-  if (isNew && !agrees(view, said.reconcile, proposal)) {
-    return wrongState('this log says something else of the pair')
+  if (isNew && !agrees(view, statement.reconcile, proposal)) {
+    return wrongState('this log has a different state for the pair')
   }
-  const key = pairKey(said.from, said.to)
+  const key = pairKey(statement.from, statement.to)
   view.put('ledgerReconciled', key, {
     sid,
     index,
@@ -156,11 +158,11 @@ function agree(
     const older = from === proposal.from && to === proposal.to && n <= proposal.n
     if (kind === 'reconcile' && older) view.remove('ledgerProposals', other)
   }
-  forget(view, proposal, said.at)
+  purge(view, proposal, statement.at)
   return done
 }
 
-/** Whether this log agrees with the other site's offer, which must be its newest statement. */
+/** Checks whether this log matches the other site's offer, which must be its newest statement. */
 export function agrees(
   view: View<LedgerTables>,
   sid: Sid,
@@ -172,7 +174,7 @@ export function agrees(
   return pairState(view, from, to, { direction: directionKey(from, to), counted }) === state
 }
 
-function forget(
+function purge(
   view: View<LedgerTables>,
   proposal: Extract<Proposal, { kind: 'reconcile' }>,
   at: number,
@@ -199,30 +201,30 @@ function forget(
 }
 
 /**
- * Contracts that were offered before this time can get no new holds, because of the dates on which
- * the two sites have agreed.
+ * Returns the purge cutoff for contracts. By the timestamps that both sites have agreed on, a
+ * contract offered before it can get no new holds.
  */
 export function contractsForgotten(offeredEpochMs: number, agreedEpochMs: number): number {
   return Math.min(offeredEpochMs, agreedEpochMs) - contractLifeMs
 }
 
-/** [LEDGER-13] After this the addressee issues statements in its new epoch, from number 1. */
-function close(view: View<LedgerTables>, said: Reconcile<'close'>): Done {
-  const { from, to } = said
+/** [LEDGER-13] Closes the addressee's old sequence, so that it restarts at 1 in its new epoch. */
+function close(view: View<LedgerTables>, statement: Reconcile<'close'>): Done {
+  const { from, to } = statement
   const last = directionOf(view, to, from)
-  // Both sites may have begun anew, and each closes for the other.
-  if (said.epoch <= last.e) return done
-  if ((view.get('ledgerMembers', to)?.epoch ?? 1) < said.epoch) {
-    return wrongState(`${to} has not opened epoch ${said.epoch}`)
+  // Both sites may have started a new epoch, and each closes the other's sequence.
+  if (statement.epoch <= last.e) return done
+  if ((view.get('ledgerMembers', to)?.epoch ?? 1) < statement.epoch) {
+    return wrongState(`${to} has not opened epoch ${statement.epoch}`)
   }
-  if (said.ends !== last.e || said.received !== last.n || said.last !== last.sid) {
+  if (statement.ends !== last.e || statement.received !== last.n || statement.last !== last.sid) {
     return wrongState(
-      `${to} has issued up to ${last.n} of epoch ${last.e}, the other holds ` +
-        `${said.received} of epoch ${said.ends}`,
+      `${to} has issued ${last.n} statements in epoch ${last.e}, but the other site has ` +
+        `received ${statement.received} in epoch ${statement.ends}`,
     )
   }
   view.put('ledgerDirections', directionKey(to, from), {
-    e: said.epoch,
+    e: statement.epoch,
     n: 0,
     sid: '',
     at: last.at,

@@ -1,20 +1,19 @@
-// Carries out statements: one table of all kinds, and the rules for public ones, such as
-// admissions, prices, policies and allocations. Invariant: each function checks everything before
-// it writes.
+// Applies statements to the ledger: dispatches on the kind, and implements the rules for public
+// statements such as admissions, tariffs, policies and allocations. Invariant: each function
+// validates before it writes.
 
 import { unreachable } from '../../base/assert.ts'
 import type { View } from '../../base/tables.ts'
 import { zeroMicrocredits } from '../../base/units.ts'
 import { done, grantCredit, settlePair, wrongState, type Done, type Entry } from './accounts.ts'
+import { disputeUsage, resolveHold } from './disputes.ts'
 import {
   acceptUsage,
   agreeContract,
   answerHold,
   askHold,
   claimUsage,
-  disputeUsage,
   offerContract,
-  resolveHold,
   voidHold,
 } from './holds.ts'
 import { reconcilePair } from './pairs.ts'
@@ -27,7 +26,7 @@ import type {
 } from './statement.ts'
 import { openHead, type LedgerTables } from './tables.ts'
 
-/** Checks a statement against the state of the ledger, and carries it out: rules 5 to 13. */
+/** Validates a statement against the ledger state and applies it (rules 5 to 13). */
 export function carryOut(
   view: View<LedgerTables>,
   statement: PublicStatement | PairStatement,
@@ -44,7 +43,7 @@ export function carryOut(
       return grantAllocation(view, statement, entry)
     case 'evidence':
       return freeze(view, statement, entry)
-    // These change nothing. An auditor compares them with the log itself.
+    // These do not change the state. An auditor compares them with the log itself.
     case 'heads':
     case 'digest':
       return done
@@ -89,19 +88,22 @@ function admitSite(
   const rootKnown = view.get('ledgerMembers', site)?.root ?? known?.root ?? root
   const first = firstGenesisOf(view, site) ?? known?.genesis ?? ''
   if (rootKnown !== root || (first !== '' && first !== genesis)) {
-    return wrongState(`${site} is known by another root key or genesis`)
+    return wrongState(`${site} is already known with a different root key or genesis`)
   }
   if (!known) view.put('ledgerAdmissions', site, { site, root, genesis, sponsor, policy: sid })
   return done
 }
 
-/** A site is admitted with the genesis of its first epoch, even if it has begun others since. */
+/** Returns the genesis of a site's first epoch, which admissions always name, if still current. */
 function firstGenesisOf(view: View<LedgerTables>, site: string): string | undefined {
   const member = view.get('ledgerMembers', site)
   return member?.epoch === 1 ? member.genesis : undefined
 }
 
-/** [LEDGER-10] Only the founder sets it, each version is newer, and a quorum is over two thirds. */
+/**
+ * [LEDGER-10] Sets the federation policy. Only the founder may do so, the highest version applies,
+ * and a quorum must exceed two thirds of the witnesses.
+ */
 function setPolicy(
   view: View<LedgerTables>,
   statement: FederationPolicy & StatementOf<'policy'>,
@@ -109,16 +111,17 @@ function setPolicy(
 ): Done {
   const { version, witnesses, quorum, authorities } = statement
   const { founder } = openHead(view)
-  if (statement.from !== founder) return wrongState(`only ${founder} sets the federation's policy`)
-  if (new Set(witnesses).size !== witnesses.length) return wrongState('a witness is named twice')
+  if (statement.from !== founder) return wrongState(`only ${founder} can set the federation policy`)
+  if (new Set(witnesses).size !== witnesses.length) return wrongState('duplicate witness')
   const isQuorum =
     witnesses.length === 0
       ? quorum === 0
       : quorum <= witnesses.length && 3 * quorum > 2 * witnesses.length
-  if (!isQuorum) return wrongState(`${quorum} of ${witnesses.length} witnesses are no quorum`)
+  if (!isQuorum) return wrongState(`invalid quorum: ${quorum} of ${witnesses.length} witnesses`)
   const known = view.get('ledgerPolicy', 'federation')
-  if (known && version === known.version) return wrongState(`there is a version ${version} already`)
-  // Other sites' statements come in any order, so an older one may arrive late.
+  if (known && version === known.version)
+    return wrongState(`policy version ${version} already exists`)
+  // Other sites' statements arrive in any order, so an older version may arrive late.
   if (known && version < known.version) return done
   view.put('ledgerPolicy', 'federation', { sid, version, witnesses, quorum, authorities })
   return done
@@ -144,7 +147,7 @@ function publishTariff(
   return done
 }
 
-/** [LEDGER-11] Only authorities that the federation's policy names grant allocations. */
+/** [LEDGER-11] Records an allocation. Only authorities in the federation policy may grant one. */
 function grantAllocation(
   view: View<LedgerTables>,
   statement: StatementOf<'grant'>,
@@ -152,7 +155,7 @@ function grantAllocation(
 ): Done {
   const authorities = view.get('ledgerPolicy', 'federation')?.authorities ?? []
   if (!authorities.includes(statement.from)) {
-    return wrongState(`${statement.from} may not grant allocations`)
+    return wrongState(`${statement.from} is not authorized to grant allocations`)
   }
   if (statement.until <= statement.starts) return wrongState('the allocation ends before it starts')
   view.put('ledgerGrants', sid, {
@@ -169,20 +172,20 @@ function grantAllocation(
   return done
 }
 
-/** [LEDGER-14] The author gives the accused site no new credit. Debts do not change. */
+/** [LEDGER-14] Freezes the author's credit for the accused site. Existing debts are unaffected. */
 function freeze(
   view: View<LedgerTables>,
   statement: StatementOf<'evidence'>,
   { sid, self }: Entry,
 ): Done {
-  if (statement.accused === statement.from) return wrongState('nobody accuses itself')
+  if (statement.accused === statement.from) return wrongState('a site cannot accuse itself')
   if (statement.from === self) {
     view.put('ledgerFrozen', statement.accused, { epoch: statement.epoch, sid })
   }
   return done
 }
 
-/** [LEDGER-15] A site's snapshot covers everything before it in the site's log. */
+/** [LEDGER-15] Checks that a site's snapshot covers all preceding entries of its log. */
 function takeSnapshot(
   view: View<LedgerTables>,
   statement: StatementOf<'snapshot'>,
@@ -190,5 +193,5 @@ function takeSnapshot(
 ): Done {
   const isOwn = statement.from === self && statement.e === openHead(view).epoch
   if (!isOwn || statement.size === index) return done
-  return wrongState(`a snapshot of ${statement.size} entries at entry ${index}`)
+  return wrongState(`the snapshot at entry ${index} covers ${statement.size} entries`)
 }

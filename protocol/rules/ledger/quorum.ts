@@ -1,10 +1,10 @@
-// How many witnesses must have cosigned a head before its log may spend an allocation [GRANT-4].
+// Computes how many cosignatures a head needs before its site may spend an allocation [GRANT-4].
 
 import type { SiteName } from '../../base/ids.ts'
 
 /**
- * A payer that is a witness needs one less, because it cannot vouch for its own log; PROTOCOL says
- * why that is safe.
+ * Returns the required number of cosignatures. A payer that is a witness needs one fewer, because
+ * it cannot vouch for its own log; docs/PROTOCOL.md explains why that is safe.
  */
 export function cosignaturesNeeded(
   { witnesses, quorum }: { readonly witnesses: readonly SiteName[]; readonly quorum: number },

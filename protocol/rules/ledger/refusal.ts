@@ -1,5 +1,5 @@
-// Reasons why the ledger refuses a statement, in order of precedence, each with the facts that help
-// to mend it. The numbers are those of the rules in docs/LEDGER.md.
+// Reasons for which the ledger rejects a statement, in order of precedence, each with the details
+// needed to fix it. Rule numbers refer to docs/LEDGER.md.
 
 import { unreachable } from '../../base/assert.ts'
 import type { Sid } from '../../base/ids.ts'
@@ -7,123 +7,125 @@ import { formatCredits, type Microcredits } from '../../base/units.ts'
 import type { StatementRefusal } from './statement.ts'
 
 export type LedgerRefusal =
-  /** 1: not canonical, too long, wrong fields, or a kind that this version does not know. */
+  /** Rule 1: not canonical, too long, invalid fields, or a kind unknown to this version. */
   | StatementRefusal
-  /** It is not between these two sites, or of a kind that is not sent this way. */
+  /** The statement is not between these two sites, or its kind is not sent this way. */
   | { readonly reason: 'misdirected'; readonly detail: string }
-  /** 3 */
+  /** Rule 3. */
   | { readonly reason: 'wrong_federation'; readonly expected: string; readonly found: string }
-  /** The author's or the addressee's genesis or admission is not in this log. */
+  /** The genesis or admission of the author or addressee is not in this log. */
   | { readonly reason: 'not_member'; readonly site: string }
   | { readonly reason: 'wrong_epoch'; readonly expected: number; readonly found: number }
-  /** A key in a genesis that no verifier should accept. */
+  /** A genesis or key statement contains an invalid key. */
   | { readonly reason: 'bad_key'; readonly detail: string }
-  /** 2 */
+  /** Rule 2. */
   | { readonly reason: 'bad_signature'; readonly signer: string; readonly expected: string }
-  /** 4: `expected` is the number to send next. */
+  /** Rule 4: `expected` is the number to send next. */
   | { readonly reason: 'gap'; readonly expected: number; readonly found: number }
-  /** 4: two statements with one number. */
+  /** Rule 4: two different statements have the same number. */
   | { readonly reason: 'fork'; readonly n: number; readonly known: Sid; readonly found: Sid }
   | { readonly reason: 'wrong_prev'; readonly expected: string; readonly found: string }
-  /** The author's own time fell within one sequence. */
+  /** The author's timestamp decreased within a sequence. */
   | { readonly reason: 'time_fell'; readonly before: number; readonly found: number }
-  /** 5 */
+  /** Rule 5. */
   | { readonly reason: 'unknown_reference'; readonly to: string; readonly sid: string }
-  /** 6: the state of the hold, contract or membership does not allow it. */
+  /** Rule 6: not allowed in the current state of the hold, contract or membership. */
   | { readonly reason: 'wrong_state'; readonly detail: string }
-  /** 7 */
+  /** Rule 7: a cumulative value decreased. */
   | {
       readonly reason: 'fell'
       readonly field: string
       readonly before: string
       readonly found: string
     }
-  /**
-   * An amount or count beyond what the hold or the contract allows, or beyond what sums can hold.
-   */
+  /** An amount or count exceeds the limit of the hold or contract, or would overflow a sum. */
   | {
       readonly reason: 'too_much'
       readonly field: string
       readonly max: string
       readonly found: string
     }
-  /** 8 */
+  /** Rule 8: the credit limit would be exceeded. */
   | {
       readonly reason: 'over_limit'
       readonly limit: Microcredits
       readonly exposure: Microcredits
       readonly amount: Microcredits
     }
-  /** 8: there is a proof that this site lied; its credit is frozen. */
+  /** Rule 8: the site's credit is frozen because of a proof of misbehavior. */
   | { readonly reason: 'frozen'; readonly site: string }
-  /** 11 */
+  /** Rule 11: the allocation would be exceeded. */
   | {
       readonly reason: 'over_grant'
       readonly free: Microcredits
       readonly amount: Microcredits
     }
-  /** 9 */
+  /** Rule 9: the claim does not match the tariff. */
   | {
       readonly reason: 'wrong_amount'
       readonly expected: Microcredits
       readonly found: Microcredits
     }
 
-/** One sentence with what was expected and what came. */
+/** Formats a refusal as one sentence, with the expected and actual values. */
 export function describeLedgerRefusal(refusal: LedgerRefusal): string {
   switch (refusal.reason) {
     case 'malformed':
-      return `not a statement: ${refusal.detail}`
+      return `malformed statement: ${refusal.detail}`
     case 'unknown_kind':
-      return `a statement of an unknown kind, ${refusal.kind}`
+      return `unknown statement kind ${refusal.kind}`
     case 'misdirected':
       return `misdirected: ${refusal.detail}`
     case 'wrong_federation':
-      return `of federation ${brief(refusal.found)}, expected ${brief(refusal.expected)}`
+      return `wrong federation ${brief(refusal.found)}, expected ${brief(refusal.expected)}`
     case 'not_member':
-      return `${refusal.site} is not a member that this log knows`
+      return `${refusal.site} is not a member according to this log`
     case 'wrong_epoch':
-      return `of epoch ${refusal.found}, expected epoch ${refusal.expected}`
+      return `wrong epoch ${refusal.found}, expected epoch ${refusal.expected}`
     case 'bad_key':
-      return `a key that must not sign: ${refusal.detail}`
+      return `invalid key: ${refusal.detail}`
     case 'bad_signature':
       return refusal.signer === refusal.expected
         ? `invalid signature of ${refusal.signer}`
         : `invalid signature: signed by ${refusal.signer}, expected ${refusal.expected}`
     case 'gap':
-      return `number ${refusal.found}, expected number ${refusal.expected}`
+      return `sequence gap: got number ${refusal.found}, expected number ${refusal.expected}`
     case 'fork':
       return (
-        `a second statement with number ${refusal.n}: ${brief(refusal.known)} is known, ` +
-        `${brief(refusal.found)} came`
+        `conflicting statement number ${refusal.n}: logged ${brief(refusal.known)}, received ` +
+        `${brief(refusal.found)}`
       )
     case 'wrong_prev':
-      return `follows ${brief(refusal.found)}, expected to follow ${brief(refusal.expected)}`
+      return `wrong predecessor ${brief(refusal.found)}, expected ${brief(refusal.expected)}`
     case 'time_fell':
-      return `dated ${refusal.found} after one dated ${refusal.before} (epoch ms)`
+      return (
+        `timestamp ${refusal.found} is earlier than the previous timestamp ${refusal.before} ` +
+        '(epoch ms)'
+      )
     case 'unknown_reference':
       return `refers to an unknown ${refusal.to}: ${brief(refusal.sid)}`
     case 'wrong_state':
       return refusal.detail
     case 'fell':
-      return `${refusal.field} fell from ${refusal.before} to ${refusal.found}`
+      return `${refusal.field} decreased from ${refusal.before} to ${refusal.found}`
     case 'too_much':
-      return `${refusal.field} is ${refusal.found}, at most ${refusal.max} is possible`
+      return `${refusal.field} is ${refusal.found}, which exceeds the limit of ${refusal.max}`
     case 'over_limit':
       return (
-        `${formatCredits(refusal.amount)} more than the ${formatCredits(refusal.exposure)} in ` +
-        `use exceed the limit of ${formatCredits(refusal.limit)}`
+        `${formatCredits(refusal.amount)} in addition to the ` +
+        `${formatCredits(refusal.exposure)} in use would exceed the credit limit of ` +
+        `${formatCredits(refusal.limit)}`
       )
     case 'frozen':
-      return `${refusal.site} has lied by evidence; it gets no new credit`
+      return `credit for ${refusal.site} is frozen because of proven misbehavior`
     case 'over_grant':
       return (
-        `${formatCredits(refusal.amount)} asked of an allocation that has ` +
+        `${formatCredits(refusal.amount)} requested from an allocation that has ` +
         `${formatCredits(refusal.free)} left`
       )
     case 'wrong_amount':
       return (
-        `claims ${formatCredits(refusal.found)}, the tariff gives ` +
+        `claims ${formatCredits(refusal.found)}, but the price under the tariff is ` +
         formatCredits(refusal.expected)
       )
     default:

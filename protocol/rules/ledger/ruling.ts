@@ -1,5 +1,5 @@
-// Signs and reads an arbiter's ruling: how much a disputed hold is worth. The ruling is in no
-// sequence. Either of the two sites logs it, and it counts once.
+// Signs and parses an arbiter's ruling on the amount of a disputed hold. A ruling is not part of a
+// sequence. Either of the two sites may log it, and it takes effect once.
 
 import { malformed, type Malformed } from '../../base/encoding.ts'
 import { parseSealed, seal, type Sealed } from '../../base/envelope.ts'
@@ -22,7 +22,7 @@ const rulingShape = record({
 export interface Ruling {
   readonly fed: FederationId
   readonly hold: Sid
-  /** What the hold costs in the end. */
+  /** The final cost of the hold. */
   readonly amount: Microcredits
   readonly at: number
 }
@@ -32,7 +32,7 @@ export function sealRuling(ruling: Ruling, arbiter: Signer): string {
   return seal(kind, unshape(ruling), arbiter).note
 }
 
-/** Checks only the syntax. The ledger checks the signature. */
+/** Parses a ruling, checking only the syntax. The ledger verifies the signature. */
 export function readRuling(
   note: string,
 ): Outcome<{ readonly ruling: Ruling; readonly sealed: Sealed }, Malformed> {

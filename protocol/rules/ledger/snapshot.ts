@@ -1,13 +1,13 @@
-// Writes and reads the whole state of a ledger as one text. A snapshot commits to it, and a log can
-// be replayed from it when its first entries are gone. Normative, see docs/LEDGER.md.
+// Serializes and loads the complete state of a ledger. A snapshot commits to this text, so that a
+// log can be replayed from it without its earlier entries. Normative, see docs/LEDGER.md.
 //
 //     gridnode/v1/book
-//     ["accounts","a.example>b.example",{"asked":"0",…}]      one line a record, canonical JSON
+//     ["accounts","a.example>b.example",{"asked":"0",…}]      one record per line, canonical JSON
 //
-// Lines are sorted by table and key, bytewise. The state is the RFC 6962 root over the lines,
-// without their newlines, the first included: it needs no more memory than a line.
-// Invariants: the same records give the same text. `loadLedger` takes only that text, and its
-// records give the same text again.
+// Lines are sorted bytewise by table and key. The state hash is the RFC 6962 root over all lines,
+// including the first, without their newlines; it can be computed one line at a time. Invariants:
+// the same records yield the same text. `loadLedger` accepts only that text, and its records
+// round-trip.
 
 import { assert } from '../../base/assert.ts'
 import { fromHex, toHex } from '../../base/crypto.ts'
@@ -44,15 +44,15 @@ import type { LedgerTables } from './tables.ts'
 type Cold = 'ledgerEntries' | 'ledgerNodes' | 'ledgerNumbers'
 export type SnapshotTable = Exclude<keyof LedgerTables, Cold | 'ledgerAllocationsPaid'>
 
-/** What is in a shape, for the reference of the formats. */
+/** The structure of a schema, for the format reference. */
 interface Described {
   readonly fields?: object
-  /** By their kind. */
+  /** The variants by kind. */
   readonly variants?: object
 }
 
 interface Codec<T> {
-  /** The shape of the value in the line. */
+  /** The schema of the value in a line. */
   readonly shape: Shape<T> & Described
   readonly write: (value: T) => Value
 }
@@ -81,7 +81,7 @@ const bytes32: Codec<Uint8Array> = {
 
 type Fields<T> = { readonly [K in keyof T]: Codec<T[K]> }
 
-/** `askedEpochMs` is written as `asked_epoch_ms`. */
+/** Converts a field name to snake case: `askedEpochMs` is written as `asked_epoch_ms`. */
 function wireName(name: string): string {
   return name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)
 }
@@ -126,7 +126,7 @@ function kindsOf<T extends { readonly kind: string }>(kinds: Kinds<T>): Codec<T>
     },
     write(value) {
       const codec = codecOf(value.kind)
-      assert(codec, `a kind of record that the book has: ${value.kind}`)
+      assert(codec, `unknown record kind in snapshot: ${value.kind}`)
       return codec.write(value)
     },
   }
@@ -136,12 +136,12 @@ const number = plain(integer({ min: 0, max: Number.MAX_SAFE_INTEGER }))
 const flag = plain(integer({ min: 0, max: 1 }) as Shape<0 | 1>)
 const money = plain(amount())
 const site = plain(siteName())
-const siteOrNobody = plain(text({ bytesMax: 63 }) as Shape<SiteName | ''>)
+const siteOrEmpty = plain(text({ bytesMax: 63 }) as Shape<SiteName | ''>)
 const sid = plain(hash() as Shape<Sid>)
-const sidOrNothing = plain(text({ bytesMax: 64, pattern: /^([0-9a-f]{64})?$/ }) as Shape<Sid | ''>)
+const sidOrEmpty = plain(text({ bytesMax: 64, pattern: /^([0-9a-f]{64})?$/ }) as Shape<Sid | ''>)
 const hashed = plain(hash() as Shape<Hash>)
 const key = plain(hex({ bytes: 32 }))
-const words = plain(text({ bytesMax: 4_096 }))
+const shortText = plain(text({ bytesMax: 4_096 }))
 
 const usage = { tasks: number, core_s: number, gib_s: number }
 const siteKeys = recordOf<LedgerTables['ledgerMembers']['keys']>({
@@ -167,7 +167,7 @@ const codecs: { readonly [T in SnapshotTable]: Codec<LedgerTables[T]> } = {
     site,
     epoch: number,
     federation: plain(hash() as Shape<FederationId>),
-    federationName: words,
+    federationName: shortText,
     founder: site,
     founderRoot: key,
     frontier: recordOf({ size: number, peaks: listOf(bytes32, 53) }),
@@ -175,10 +175,10 @@ const codecs: { readonly [T in SnapshotTable]: Codec<LedgerTables[T]> } = {
   ledgerDirections: recordOf<LedgerTables['ledgerDirections']>({
     e: number,
     n: number,
-    sid: sidOrNothing,
+    sid: sidOrEmpty,
     at: number,
   }),
-  ledgerPublics: recordOf<LedgerTables['ledgerPublics']>({ sid, prev: sidOrNothing }),
+  ledgerPublics: recordOf<LedgerTables['ledgerPublics']>({ sid, prev: sidOrEmpty }),
   ledgerMembers: recordOf<LedgerTables['ledgerMembers']>({
     genesis: sid,
     epoch: number,
@@ -197,9 +197,9 @@ const codecs: { readonly [T in SnapshotTable]: Codec<LedgerTables[T]> } = {
   ledgerAdmissions: recordOf<LedgerTables['ledgerAdmissions']>({
     site,
     root: key,
-    genesis: sidOrNothing,
+    genesis: sidOrEmpty,
     sponsor: site,
-    policy: sidOrNothing,
+    policy: sidOrEmpty,
   }),
   ledgerTariffs: recordOf<LedgerTables['ledgerTariffs']>({ site, sid, index: number, ...tariff }),
   ledgerCredits: recordOf<LedgerTables['ledgerCredits']>({ limit: money }),
@@ -215,7 +215,7 @@ const codecs: { readonly [T in SnapshotTable]: Codec<LedgerTables[T]> } = {
     terms: recordOf({
       side: plain(literal('offer')),
       job: hashed,
-      auction: words,
+      auction: shortText,
       bid: hashed,
       tariff: sid,
       factor_permille: number,
@@ -228,9 +228,9 @@ const codecs: { readonly [T in SnapshotTable]: Codec<LedgerTables[T]> } = {
       interim_s: number,
       exposure_permille: number,
       auto_permille: number,
-      arbiter: siteOrNobody,
+      arbiter: siteOrEmpty,
     }),
-    agreed: sidOrNothing,
+    agreed: sidOrEmpty,
     offeredEpochMs: number,
     index: number,
   }),
@@ -252,9 +252,9 @@ const codecs: { readonly [T in SnapshotTable]: Codec<LedgerTables[T]> } = {
     claimedEpochMs: number,
     accepted: money,
     claims: listOf(recordOf({ sid, n: number, amount: money, final: flag }), claimsMax),
-    grant: sidOrNothing,
+    grant: sidOrEmpty,
     asks: money,
-    disputed: words,
+    disputed: shortText,
     clause: money,
   }),
   ledgerProposals: kindsOf<LedgerTables['ledgerProposals']>({
@@ -275,7 +275,7 @@ const codecs: { readonly [T in SnapshotTable]: Codec<LedgerTables[T]> } = {
       creditor: site,
       debtor: site,
       amount: money,
-      reference: words,
+      reference: shortText,
       atEpochMs: number,
     }),
     reconcile: recordOf<ProposalOf<'reconcile'>>({
@@ -284,7 +284,7 @@ const codecs: { readonly [T in SnapshotTable]: Codec<LedgerTables[T]> } = {
       from: site,
       to: site,
       e: number,
-      prev: sidOrNothing,
+      prev: sidOrEmpty,
       state: hashed,
       index: number,
       atEpochMs: number,
@@ -294,7 +294,7 @@ const codecs: { readonly [T in SnapshotTable]: Codec<LedgerTables[T]> } = {
     sid,
     authority: site,
     grantee: site,
-    name: words,
+    name: shortText,
     amount: money,
     startsEpochMs: number,
     untilEpochMs: number,
@@ -317,7 +317,7 @@ const codecs: { readonly [T in SnapshotTable]: Codec<LedgerTables[T]> } = {
   ledgerFrozen: recordOf<LedgerTables['ledgerFrozen']>({ epoch: number, sid }),
 }
 
-/** The name of a table in its lines, such as `accounts`. */
+/** Returns the name of a table in the snapshot, such as `accounts`. */
 function nameOf(table: SnapshotTable): string {
   return table.slice('ledger'.length).toLowerCase()
 }
@@ -327,12 +327,12 @@ const tables = (Object.keys(codecs) as SnapshotTable[]).toSorted((a, b) =>
 )
 const byName = new Map(tables.map((table) => [nameOf(table), table]))
 
-/** The shape of each table's records, by its name in the lines. */
+/** The schema of each table's records, by the table's name in the snapshot. */
 export const bookShapes: ReadonlyMap<string, Described> = new Map(
   tables.map((table) => [nameOf(table), codecs[table].shape]),
 )
 
-/** The lines of the text, without newlines. */
+/** Yields the lines of the snapshot text, without newlines. */
 export function* ledgerLines(
   view: Pick<View<LedgerTables>, 'entries'>,
 ): Generator<string, undefined> {
@@ -352,17 +352,17 @@ function* linesOf<T extends SnapshotTable>(
 }
 
 export function ledgerText(view: Pick<View<LedgerTables>, 'entries'>): string {
-  let whole = ''
-  for (const line of ledgerLines(view)) whole += `${line}\n`
-  return whole
+  let content = ''
+  for (const line of ledgerLines(view)) content += `${line}\n`
+  return content
 }
 
-/** The state that a snapshot of this ledger has. */
+/** Returns the state hash that a snapshot of this ledger has. */
 export function ledgerState(view: Pick<View<LedgerTables>, 'entries'>): Hash {
   return stateOf(ledgerLines(view))
 }
 
-/** The state of a text's lines. */
+/** Computes the state hash of snapshot lines. */
 export function stateOf(lines: Iterable<string>): Hash {
   let frontier = emptyFrontier
   for (const line of lines) frontier = append(frontier, Buffer.from(line)).frontier
@@ -380,10 +380,10 @@ export interface LoadedLedger {
   readonly records: readonly LoadedRecord[]
 }
 
-/** Reads a text of `ledgerText`. Anything else is refused, with the line. */
-export function loadLedger(whole: string): Outcome<LoadedLedger, Malformed> {
-  if (!whole.endsWith('\n')) return malformed('the text does not end in a newline')
-  const lines = whole.slice(0, -1).split('\n')
+/** Parses the output of `ledgerText`. Rejects any other text, reporting the line number. */
+export function loadLedger(content: string): Outcome<LoadedLedger, Malformed> {
+  if (!content.endsWith('\n')) return malformed('the text does not end in a newline')
+  const lines = content.slice(0, -1).split('\n')
   if (lines[0] !== header) return malformed(`the first line is not ${header}`)
   const records: LoadedRecord[] = []
   let before: LoadedRecord | undefined
@@ -392,7 +392,7 @@ export function loadLedger(whole: string): Outcome<LoadedLedger, Malformed> {
     const read = readLine(line)
     if (!read.ok) return malformed(`line ${at + 1}: ${read.refusal.detail}`)
     if (before && !isBefore(before, read.value)) {
-      return malformed(`line ${at + 1} does not follow the one before it`)
+      return malformed(`line ${at + 1} is a duplicate or out of order`)
     }
     records.push(read.value)
     before = read.value

@@ -1,5 +1,5 @@
-// The fields of each kind of statement, with their meaning. Their names are signed
-// (docs/LEDGER.md). The shapes that check the bytes are in statement.ts.
+// Documents the fields of each kind of statement. Field names are part of the signed bytes
+// (docs/LEDGER.md). The schemas that validate them are in statement.ts.
 
 import type { Hash, Sid, SiteName } from '../../base/ids.ts'
 import type { Microcredits } from '../../base/units.ts'
@@ -8,7 +8,7 @@ import type { Microcredits } from '../../base/units.ts'
 export const everybody = '*'
 export type Addressee = SiteName | typeof everybody
 
-/** A site's public keys, 64 hexadecimal digits each. A key has one purpose. */
+/** A site's public keys, 64 hexadecimal digits each. Each key has a single purpose. */
 export interface SiteKeys {
   readonly log: string
   readonly statement: string
@@ -17,8 +17,8 @@ export interface SiteKeys {
 }
 
 /**
- * The last numbers of both sequences with another site, as far as the author knew when it began the
- * epoch. They are never more than in that site's own `close`.
+ * The last numbers of both sequences with another site, as known to the author when it started the
+ * epoch. They never exceed those in that site's own `close`.
  */
 export interface EpochClose {
   readonly site: SiteName
@@ -26,35 +26,35 @@ export interface EpochClose {
   readonly received: number
 }
 
-/** The last number in one sequence that the old key may have signed. */
+/** The last number in one sequence for which the old key is valid. */
 export interface LastNumber {
   readonly site: SiteName
   readonly n: number
 }
 
-/** Names a federation and its founder's root key; entry 0 of every log, signed by that root. */
+/** Identifies a federation and its founder's root key, which signs it. Entry 0 of every log. */
 export interface FederationFields {
   readonly name: string
   readonly founder: SiteName
   readonly root: string
-  /** 32 random hexadecimal digits, so that two federations of one name differ. */
+  /** 32 random hexadecimal digits, which distinguish federations with the same name. */
   readonly nonce: string
 }
 
 /**
- * Begins an epoch of the author's log. Signed with its root key, number 1 of its public sequence.
+ * Starts an epoch of the author's log. Signed with its root key; number 1 of its public sequence.
  */
 export interface GenesisFields {
   readonly root: string
   readonly keys: SiteKeys
-  /** The genesis of the epoch before; '' in the first. */
+  /** The genesis of the previous epoch; '' in the first epoch. */
   readonly previous: Sid | ''
   readonly closes: readonly EpochClose[]
 }
 
 /**
- * New keys within an epoch, signed with the root key. In each sequence the old statement key is
- * valid up to the number in `last` (0 where none is named); in the public one, before this
+ * Replaces keys within an epoch. Signed with the root key. In each sequence, the old statement key
+ * is valid up to the number in `last` (0 if not listed); in the public sequence, up to this
  * statement.
  */
 export interface KeyFields {
@@ -63,7 +63,7 @@ export interface KeyFields {
   readonly last: readonly LastNumber[]
 }
 
-/** Admits a site with the root key and the genesis named here. The author is its sponsor. */
+/** Admits a site with the given root key and genesis. The author is its sponsor. */
 export interface AdmitPolicy {
   readonly about: 'admit'
   readonly admit: SiteName
@@ -71,11 +71,11 @@ export interface AdmitPolicy {
   readonly genesis: Sid
 }
 
-/** The terms of the whole federation. Only the founder issues them, in rising versions. */
+/** The federation-wide policy. Only the founder issues it, with increasing versions. */
 export interface FederationPolicy {
   readonly about: 'federation'
   readonly version: number
-  /** The sites whose cosignatures count, and how many are enough: more than two thirds. */
+  /** The witnesses, and the number of cosignatures required, which must exceed two thirds. */
   readonly witnesses: readonly SiteName[]
   readonly quorum: number
   /** The sites that may grant allocations. */
@@ -84,9 +84,9 @@ export interface FederationPolicy {
 
 export type PolicyFields = AdmitPolicy | FederationPolicy
 
-/** Prices before normalisation, and the largest factor a contract may apply to them. */
+/** Prices before normalization, and the largest factor that a contract may apply to them. */
 export interface TariffFields {
-  /** For each task started. */
+  /** Price per started task. */
   readonly task: Microcredits
   readonly core_hour: Microcredits
   readonly gib_hour: Microcredits
@@ -95,14 +95,16 @@ export interface TariffFields {
   readonly rounding: 'down'
 }
 
-/** Heads of other logs that the author has checked, as a proof that they existed by then. */
+/** Heads of other logs that the author has verified, as evidence that they existed at that time. */
 export interface HeadsFields {
   readonly heads: readonly { readonly origin: string; readonly size: number; readonly root: Hash }[]
 }
 
-/** The root over a day's salted records of local tasks. Each can be shown later by itself. */
+/**
+ * The Merkle root of a day's salted records of local tasks, each of which can be disclosed alone.
+ */
 export interface DigestFields {
-  /** Days since the beginning of 1970, UTC. */
+  /** Days since 1970, in UTC. */
   readonly day: number
   readonly count: number
   readonly root: Hash
@@ -115,7 +117,7 @@ export interface SnapshotFields {
   readonly state: Hash
 }
 
-/** The author has seen a proof that a site lied in one of its epochs. */
+/** The author has seen a proof that a site misbehaved in one of its epochs. */
 export interface EvidenceFields {
   readonly accused: SiteName
   readonly epoch: number
@@ -134,46 +136,49 @@ export const evidenceKinds = [
 ] as const
 export type EvidenceKind = (typeof evidenceKinds)[number]
 
-/** An allocation: the grantee may spend this amount with holds that name it. */
+/** An allocation: the grantee may spend this amount through credit holds that refer to it. */
 export interface GrantFields {
   readonly grantee: SiteName
   readonly name: string
   readonly amount: Microcredits
-  /** Epoch ms. From these an auditor sees which holds were asked in time. */
+  /** Validity period in milliseconds since 1970. An auditor checks holds against it. */
   readonly starts: number
   readonly until: number
 }
 
-/** The most that the addressee may owe the author, from now on. */
+/** Sets the credit limit: the maximum that the addressee may owe the author from now on. */
 export interface CreditFields {
   readonly limit: Microcredits
 }
 
-/** The terms of a contract, by the home. */
+/** The contract terms that the home offers. */
 export interface ContractOffer {
   readonly side: 'offer'
   /** Salted commitment to the job. */
   readonly job: Hash
   readonly auction: string
-  /** SHA-256 of the host's bid, the whole note. */
+  /** SHA-256 of the host's bid, over the entire note. */
   readonly bid: Hash
-  /** The host's tariff that the charges follow. */
+  /** The host's tariff, which determines the charges. */
   readonly tariff: Sid
   readonly factor_permille: number
   readonly cores: number
   readonly memory_mib: number
   readonly walltime_s: number
   readonly lease_s: number
-  /** How long the home may take to answer a final usage, before the clause below is due. */
+  /** Time that the home has to respond to a final usage before the host may invoke the clause. */
   readonly accept_s: number
   readonly tasks_max: number
-  /** The time between two claims while tasks run. */
+  /** Interval between interim claims while tasks run. */
   readonly interim_s: number
-  /** How much of a hold may be claimed and not accepted before the host stops. */
+  /** Share of a hold that may be claimed but unaccepted before the host stops the tasks. */
   readonly exposure_permille: number
-  /** How much of a hold counts as accepted at most when the home stays silent; 0: nothing. */
+  /**
+   * The clause: maximum share of a hold that is deemed accepted if the home does not respond. 0
+   * disables it.
+   */
   readonly auto_permille: number
-  /** The site that decides a dispute; '' for none. */
+  /** The site that rules on disputes; '' for none. */
   readonly arbiter: SiteName | ''
 }
 
@@ -191,40 +196,40 @@ export interface HoldFields {
   readonly valid_until: number
   /** Salted commitment to the tranche's document. */
   readonly doc: Hash
-  /** The allocation that pays; '' for the home's own credit at the host. */
+  /** The allocation that pays; '' for the home's credit at the host. */
   readonly grant: Sid | ''
 }
 
-/** The host takes a hold: from now on it uses the home's credit. */
+/** The host grants a credit hold, which from now on counts against the home's credit. */
 export interface HeldFields {
   readonly hold: Sid
 }
 
-/** The host refuses a hold: it reserves nothing any more. */
+/** The host declines a credit hold, which releases it. */
 export interface DeclinedFields {
   readonly hold: Sid
   readonly reason: string
 }
 
-/** What was used, and the price of it by the tariff. */
+/** Resource usage, to which the tariff applies. */
 export interface Usage {
   readonly tasks: number
   readonly core_s: number
   readonly gib_s: number
 }
 
-/** The host's claim. All sums are cumulative for the hold, and none follows a final one. */
+/** The host's claim. All values are cumulative for the hold, and no claim follows a final one. */
 export interface UsageFields extends Usage {
   readonly hold: Sid
   readonly amount: Microcredits
   readonly final: 0 | 1
-  /** Salted commitment to the meter's record. */
+  /** Salted commitment to the task reports. */
   readonly meter: Hash
 }
 
 /**
- * The home accepts a claim, cumulatively: this moves money. Final when it accepts a final usage in
- * full.
+ * The home accepts a cumulative amount of a claim, which transfers credit. `final` is 1 if it
+ * accepts a final usage in full.
  */
 export interface AcceptFields {
   readonly hold: Sid
@@ -233,19 +238,19 @@ export interface AcceptFields {
   readonly final: 0 | 1
 }
 
-/** The host gives up a hold for which it has claimed nothing. */
+/** The host releases a credit hold on which it has claimed nothing. */
 export interface VoidFields {
   readonly hold: Sid
   readonly reason: string
 }
 
-/** The home contests a part of a final usage, and accepts the rest. */
+/** The home disputes part of a final usage and accepts the rest. */
 export interface DisputeFields {
   readonly hold: Sid
   readonly usage: Sid
   readonly contested: Microcredits
   readonly reason: string
-  /** Salted commitment to a document that supports it; '' for none. */
+  /** Salted commitment to a supporting document; '' for none. */
   readonly doc: Hash | ''
 }
 
@@ -262,7 +267,7 @@ export interface ResolveAgree {
   readonly resolve: Sid
 }
 
-/** The host asks for no more than this. */
+/** The host reduces its claim to this amount. */
 export interface ResolveForgive {
   readonly side: 'forgive'
   readonly hold: Sid
@@ -277,13 +282,13 @@ export interface ResolveRuling {
   readonly note: string
 }
 
-/** The host calls for the contract's clause. The home's node accepts if it is due. */
+/** The host invokes the contract's clause. The home's daemon accepts if the clause is due. */
 export interface ResolveClause {
   readonly side: 'clause'
   readonly hold: Sid
   readonly usage: Sid
   readonly amount: Microcredits
-  /** Hash of a proof of the times; '' when there is only the author's statement. */
+  /** Hash of a proof of the timestamps; '' if they rest only on the author's statement. */
   readonly proof: Hash | ''
 }
 
@@ -294,12 +299,12 @@ export type ResolveFields =
   | ResolveRuling
   | ResolveClause
 
-/** States that `amount` was paid outside, or balanced. `payer` is the author or the addressee. */
+/** States that `amount` was paid externally or netted. `payer` is the author or the addressee. */
 export interface SettleOffer {
   readonly side: 'offer'
   readonly amount: Microcredits
   readonly payer: 'author' | 'addressee'
-  /** The reference of that payment, as in the bank's or the invoice's text. */
+  /** The payment reference, as on the bank transfer or invoice. */
   readonly reference: string
 }
 
@@ -308,7 +313,7 @@ export interface SettleAgree {
   readonly settle: Sid
 }
 
-/** A creditor gives up a part of what it is owed. */
+/** A creditor writes off part of a debt. */
 export interface SettleForgive {
   readonly side: 'forgive'
   readonly amount: Microcredits
@@ -317,10 +322,10 @@ export interface SettleForgive {
 
 export type SettleFields = SettleOffer | SettleAgree | SettleForgive
 
-/** The newest numbers of both sequences of a pair, and the hash of their common state. */
+/** The latest numbers of both sequences of a pair, and the hash of their shared state. */
 export interface ReconcileOffer {
   readonly side: 'offer'
-  /** The author's statements before this one, and those of the addressee that it has. */
+  /** Counts of the statements that the author has issued before this one, and received. */
   readonly issued: number
   readonly received: number
   /** Hash of the canonical state of the pair (`pairState`). */
@@ -333,17 +338,17 @@ export interface ReconcileAgree {
 }
 
 /**
- * The author takes no more statements of the addressee from before `epoch`. A site that has begun a
- * new epoch itself may open its own sequence with a `close`.
+ * The author accepts no further statements from the addressee's epochs before `epoch`. A site that
+ * has itself started a new epoch may open its own sequence with a `close`.
  */
 export interface ReconcileClose {
   readonly side: 'close'
   readonly epoch: number
-  /** The epoch that ends, and its last statement that the author has; 0 and '' for none. */
+  /** The epoch that ends, and the last statement received from it; 0 and '' for none. */
   readonly ends: number
   readonly received: number
   readonly last: Sid | ''
-  /** The author's own last statement before this one, in any epoch. */
+  /** The author's last statement before this one, in any epoch. */
   readonly issued: number
   readonly own: Sid | ''
 }

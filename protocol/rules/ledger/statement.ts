@@ -1,8 +1,8 @@
-// Encodes, signs and checks statements: what one site states about money or membership. The names
-// of the fields are signed (docs/LEDGER.md). Amounts are decimal strings there, and `Microcredits`
-// here. Invariants: a statement has one author, one signature and one encoding. Each but
-// `federation` has a number in a sequence of its author without gaps: one sequence for each
-// addressee, and one for all (`to` is '*').
+// Encodes, signs and parses statements, which are a site's signed declarations about credit or
+// membership. Field names are part of the signed bytes (docs/LEDGER.md). Amounts are decimal
+// strings on the wire and `Microcredits` in code. Invariants: a statement has one author, one
+// signature and one encoding. Every kind except `federation` is numbered in a gapless sequence of
+// its author: one sequence per addressee, and one for public statements (`to` is '*').
 
 import type { KeyPair } from '../../base/crypto.ts'
 import type { Malformed } from '../../base/encoding.ts'
@@ -58,7 +58,7 @@ import {
 export type * from './statement-fields.ts'
 export { everybody, evidenceKinds }
 
-/** The fields of each kind between two sites. */
+/** The fields of each kind of statement between two sites. */
 export interface PairFields {
   readonly credit: CreditFields
   readonly contract: ContractOffer | ContractAgree
@@ -85,7 +85,9 @@ export interface PublicFields {
   readonly grant: GrantFields
 }
 
-/** The place of a statement. `at` is the author's own time (epoch ms), which decides nothing. */
+/**
+ * A statement's position in its sequence. `at` is the author's time (epoch ms) and is not trusted.
+ */
 export interface Place {
   readonly e: number
   readonly fed: FederationId
@@ -116,7 +118,7 @@ export type Statement = FederationStatement | PlacedStatement
 export type StatementKind = Statement['kind']
 export type StatementOf<K extends StatementKind> = Extract<Statement, { readonly kind: K }>
 
-/** A statement before the ledger gives it its place. `at` in epoch ms. */
+/** A statement before the ledger assigns its sequence position. `at` is in epoch ms. */
 export type StatementInput =
   | {
       [K in keyof PublicFields]: {
@@ -133,7 +135,7 @@ export type StatementInput =
       } & PairFields[K]
     }[keyof PairFields]
 
-/** A statement with its bytes. Its syntax was checked, its signature was not. */
+/** A statement with its bytes. The syntax is validated, but the signature is not yet verified. */
 export interface ParsedStatement {
   readonly statement: Statement
   readonly sid: Sid
@@ -149,24 +151,24 @@ const epochMsMax = 8_640_000_000_000_000
 const secondsMax = 1_000_000_000
 const countMax = 1_000_000_000
 const usageMax = Number.MAX_SAFE_INTEGER
-/** How many sites one statement may list. Its bytes are a further bound. */
+/** Maximum number of sites listed in one statement. The size limit also applies. */
 export const listedSitesMax = 1_000
-/** Witnesses in a policy. A note has at most sixteen signatures, and one is the log's own. */
+/** Maximum witnesses in a policy. A note has at most 16 signatures, one of which is the log's. */
 export const witnessesMax = 15
-/** Heads in one statement; more would not fit. */
+/** Maximum heads in one statement; more would exceed the size limit. */
 export const headsMax = 64
-/** The largest signed ruling. */
+/** Maximum size of a signed ruling. */
 export const rulingBytesMax = 2_048
-/** Names of allocations. */
+/** Valid allocation names. */
 export const grantNamePattern = /^[a-z0-9]([a-z0-9._-]*[a-z0-9])?$/
 export const reasonBytesMax = 256
 export const auctionPattern = /^[0-9a-z][0-9a-z.:-]{0,63}$/
 
-const siteOrNobody = text({
+const siteOrEmpty = text({
   bytesMax: 63,
   pattern: /^$|^[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*$/,
 }) as Shape<SiteName | ''>
-const sidOrNothing = text({ bytesMax: 64, pattern: /^([0-9a-f]{64})?$/ }) as Shape<Sid | ''>
+const sidOrEmpty = text({ bytesMax: 64, pattern: /^([0-9a-f]{64})?$/ }) as Shape<Sid | ''>
 const flag = integer({ min: 0, max: 1 }) as Shape<0 | 1>
 const key = hex({ bytes: 32 })
 const epochMs = integer({ min: 0, max: epochMsMax })
@@ -176,16 +178,16 @@ const tally = integer({ min: 0, max: usageMax })
 const permille = integer({ min: 1, max: 1_000_000 })
 const reason = text({ bytesMax: reasonBytesMax })
 
-const place = {
+const position = {
   e: integer({ min: 1, max: countMax }),
   fed: hash(),
   from: siteName(),
   n: count,
-  prev: sidOrNothing,
+  prev: sidOrEmpty,
   at: epochMs,
 }
-const toAll = { ...place, to: literal(everybody) }
-const toOne = { ...place, to: siteName() }
+const toAll = { ...position, to: literal(everybody) }
+const toOne = { ...position, to: siteName() }
 
 type Bodies = { readonly [K in StatementKind]: Shape<Omit<StatementOf<K>, 'kind'>> }
 const bodies: Bodies = {
@@ -200,7 +202,7 @@ const bodies: Bodies = {
     ...toAll,
     root: key,
     keys: record({ log: key, statement: key, witness: key, network: key }),
-    previous: sidOrNothing,
+    previous: sidOrEmpty,
     closes: list(record({ site: siteName(), issued: tally, received: tally }), {
       max: listedSitesMax,
     }),
@@ -279,7 +281,7 @@ const bodies: Bodies = {
       interim_s: seconds,
       exposure_permille: integer({ min: 1, max: 1_000 }),
       auto_permille: integer({ min: 0, max: 1_000 }),
-      arbiter: siteOrNobody,
+      arbiter: siteOrEmpty,
     }),
     agree: record({ ...toOne, side: literal('agree'), contract: hash() }),
   }),
@@ -290,7 +292,7 @@ const bodies: Bodies = {
     tasks: count,
     valid_until: epochMs,
     doc: hash(),
-    grant: sidOrNothing,
+    grant: sidOrEmpty,
   }),
   held: record({ ...toOne, hold: hash() }),
   declined: record({ ...toOne, hold: hash(), reason }),
@@ -312,7 +314,7 @@ const bodies: Bodies = {
     usage: hash(),
     contested: amount(),
     reason,
-    doc: sidOrNothing,
+    doc: sidOrEmpty,
   }),
   resolve: union('side', {
     offer: record({ ...toOne, side: literal('offer'), hold: hash(), amount: amount() }),
@@ -331,7 +333,7 @@ const bodies: Bodies = {
       hold: hash(),
       usage: hash(),
       amount: amount(),
-      proof: sidOrNothing,
+      proof: sidOrEmpty,
     }),
   }),
   settle: union('side', {
@@ -360,29 +362,29 @@ const bodies: Bodies = {
       epoch: integer({ min: 2, max: countMax }),
       ends: tally,
       received: tally,
-      last: sidOrNothing,
+      last: sidOrEmpty,
       issued: tally,
-      own: sidOrNothing,
+      own: sidOrEmpty,
     }),
   }),
 }
 
-/** The name under which a site's statement key signs in an epoch. */
+/** Returns the signer name of a site's statement key in an epoch. */
 export function statementSignerName(site: SiteName, epoch: number): string {
   return `${site}/gridnode/s${epoch}`
 }
 
-/** The name under which a site cosigns the heads of other logs. */
+/** Returns the signer name with which a site cosigns the heads of other logs. */
 export function witnessSignerName(site: SiteName, epoch: number): string {
   return `${site}/gridnode/w${epoch}`
 }
 
-/** The name under which a site's root key signs. */
+/** Returns the signer name of a site's root key. */
 export function rootSignerName(site: SiteName): string {
   return `${site}/gridnode/root`
 }
 
-/** The origin of a site's checkpoints: the name of its log, and of the key that signs them. */
+/** Returns the origin of a site's checkpoints, which names both its log and the log's key. */
 export function logOrigin(site: SiteName, federation: FederationId, epoch: number): string {
   return `${site}/gridnode/${federation.slice(0, 16)}/e${epoch}`
 }
@@ -395,7 +397,7 @@ export function rootSigner(site: SiteName, key: KeyPair): Signer {
   return { name: rootSignerName(site), key }
 }
 
-/** The one name that may have signed `statement`. */
+/** Returns the only signer name that is valid for `statement`. */
 export function signerNameOf(statement: Statement): string {
   switch (statement.kind) {
     case 'federation':
@@ -408,7 +410,7 @@ export function signerNameOf(statement: Statement): string {
   }
 }
 
-/** [LEDGER-1] Checks the syntax: canonical, bounded, of a known kind, with exactly its fields. */
+/** [LEDGER-1] Parses a statement: canonical, within limits, of a known kind, with exact fields. */
 export function parseStatement(note: string): Outcome<ParsedStatement, StatementRefusal> {
   const parsed = parseSealed(note, { bytesMax: limits.statementBytes })
   if (!parsed.ok) return parsed
@@ -420,7 +422,7 @@ export function parseStatement(note: string): Outcome<ParsedStatement, Statement
   return ok({ statement, sid: sealed.sid, note, sealed })
 }
 
-/** Signs a statement that has its place. Refused if other sites would refuse its syntax. */
+/** Signs a numbered statement. Returns a refusal if other sites would reject its syntax. */
 export function sealStatement(
   statement: Statement,
   signer: Signer,
@@ -429,7 +431,7 @@ export function sealStatement(
   return parseStatement(seal(kind, unshape(body), signer).note)
 }
 
-/** A kind that this version knows. */
+/** Checks whether this version supports the kind. */
 export function isStatementKind(kind: string): kind is StatementKind {
   return Object.hasOwn(bodies, kind)
 }

@@ -1,5 +1,5 @@
-// The tables of the ledger: the log's head and tree, members, sequences, contracts, holds and
-// accounts. Invariants: the rules write the tables in `coldLedgerTables` and never read them. An
+// Defines the ledger tables: the log's head and tree, members, sequences, contracts, holds and
+// accounts. Invariants: the rules write the tables in `coldLedgerTables` but never read them. An
 // entry, its tree nodes, its index and the new head are written together. A refusal writes nothing.
 
 import { assert } from '../../base/assert.ts'
@@ -38,13 +38,13 @@ export interface LedgerHead {
 export interface Direction {
   readonly e: number
   readonly n: number
-  /** '' before the first of an epoch. */
+  /** '' before the first statement of an epoch. */
   readonly sid: Sid | ''
-  /** The author's own time, epoch ms. It never falls within a sequence. */
+  /** The author's timestamp, epoch ms. It never decreases within a sequence. */
   readonly at: number
 }
 
-/** The keys of a member: those of its newest epoch, and the earlier ones. */
+/** A member's current and retired keys. */
 export interface MemberKeys {
   readonly genesis: Sid
   readonly epoch: number
@@ -54,23 +54,23 @@ export interface MemberKeys {
   readonly retired: readonly RetiredKeys[]
 }
 
-/** Keys that were replaced, and the statements for which they still count. */
+/** Keys that were replaced, and the statements for which they remain valid. */
 export interface RetiredKeys {
   readonly epoch: number
   readonly keys: SiteKeys
-  /** The public number of the `key` statement that replaced them; 0: the epoch ended. */
+  /** The public number of the `key` statement that replaced them, or 0 if their epoch ended. */
   readonly endedBy: number
-  /** With `endedBy`: the last number of each sequence between sites; none for others. */
+  /**
+   * If `endedBy` is set: the last valid number in each sequence to another site; 0 if not listed.
+   */
   readonly last: readonly LastNumber[]
 }
 
-/**
- * An admission, and the site that issued it. The founder's follows from the federation statement.
- */
+/** An admission and its sponsor. The founder's admission derives from the federation statement. */
 export interface Admission {
   readonly site: SiteName
   readonly root: string
-  /** '' for the founder, whose root key says which genesis is its own. */
+  /** '' for the founder, whose genesis is identified by its root key. */
   readonly genesis: Sid | ''
   readonly sponsor: SiteName
   readonly policy: Sid | ''
@@ -90,13 +90,13 @@ export interface ContractRecord {
   readonly host: SiteName
   readonly terms: ContractOffer
   readonly agreed: Sid | ''
-  /** When the home offered it, by the home. Holds follow within `contractLifeMs`. */
+  /** Time of the offer, by the home's clock. Holds must follow within `contractLifeMs`. */
   readonly offeredEpochMs: number
   /** The index of the offer in this log. */
   readonly index: number
 }
 
-/** A usage that the home has not accepted yet. */
+/** A usage claim that the home has not yet accepted. */
 export interface OpenClaim {
   readonly sid: Sid
   /** Its number in the host's sequence. */
@@ -106,9 +106,9 @@ export interface OpenClaim {
 }
 
 /**
- * asked → held → ended (`void` by the host, or `done`); asked → ended (`declined`). After the final
- * usage `accepted` and `asks` only approach one another. The hold is done when they meet, in
- * whatever order the statements of the two sites arrive.
+ * A credit hold: `asked` → `held` → `done` or `void` (by the host); or `asked` → `declined`. After
+ * the final usage, `accepted` and `asks` only converge. The hold is done when they meet, in
+ * whatever order the two sites' statements arrive.
  */
 export interface HoldRecord {
   readonly sid: Sid
@@ -117,36 +117,33 @@ export interface HoldRecord {
   readonly host: SiteName
   readonly amount: Microcredits
   readonly tasks: number
-  /** When the home asked, by the home. */
+  /** Time of the request, by the home's clock. */
   readonly askedEpochMs: number
   readonly validUntilEpochMs: number
   readonly state: 'asked' | 'held' | 'done' | 'declined' | 'void'
-  /** Indexes in this log of the entry that asked, and of the one that ended it (0 while open). */
+  /** Indexes in this log of the entries that requested and ended the hold (0 while it is open). */
   readonly index: number
   readonly endedIndex: number
-  /** All usage that was claimed. */
+  /** Total claimed usage. */
   readonly used: Usage
   readonly claimed: Microcredits
   readonly claimedFinal: 0 | 1
-  /** When the host claimed last, by the host; 0 before. */
+  /** Time of the latest claim, by the host's clock; 0 if there is none. */
   readonly claimedEpochMs: number
   readonly accepted: Microcredits
-  /** The last accepted claim and those after it, the oldest first; at most `openClaimsMax`. */
+  /** The last accepted claim and all later ones, oldest first; at most `openClaimsMax`. */
   readonly claims: readonly OpenClaim[]
-  /** The allocation that pays; '' when the home's own credit does. */
+  /** The allocation that pays; '' for the home's credit. */
   readonly grant: Sid | ''
-  /** After the final usage: what the host finally asks for, at most the claim. */
+  /** The amount that the host still demands after the final usage, at most the claim. */
   readonly asks: Microcredits
-  /** The reason of the newest dispute; '' when nothing is disputed. */
+  /** The reason of the latest dispute; '' if the hold is not disputed. */
   readonly disputed: string
-  /** How much counts as accepted by the contract's clause. It moves nothing by itself. */
+  /** The amount deemed accepted under the contract's clause. It transfers no credit by itself. */
   readonly clause: Microcredits
 }
 
-/**
- * A proposal that waits for the other site. `n` is its number in its sequence, the time its
- * author's.
- */
+/** A proposal that awaits the other site, with its sequence number and the author's timestamp. */
 export type Proposal = { readonly n: number; readonly atEpochMs: number } & (
   | {
       readonly kind: 'resolve'
@@ -172,12 +169,12 @@ export type Proposal = { readonly n: number; readonly atEpochMs: number } & (
       readonly e: number
       readonly prev: Sid | ''
       readonly state: Hash
-      /** Index in this log. After the agreement, what had ended before it may be forgotten. */
+      /** Index in this log. After the agreement, records that ended before it may be purged. */
       readonly index: number
     }
 )
 
-/** An allocation, and what this log knows of its use. Only the grantee's log knows all of it. */
+/** An allocation and its use according to this log. Only the grantee's log has the complete use. */
 export interface GrantRecord {
   readonly sid: Sid
   readonly authority: SiteName
@@ -186,12 +183,12 @@ export interface GrantRecord {
   readonly amount: Microcredits
   readonly startsEpochMs: number
   readonly untilEpochMs: number
-  /** Asked or held, and not spent. */
+  /** Amount requested or reserved, and not yet spent. */
   readonly held: Microcredits
   readonly spent: Microcredits
 }
 
-/** The newest reconciliation of a pair. */
+/** The latest reconciliation of a pair. */
 export interface Reconciled {
   readonly sid: Sid
   /** Index of the agreement in this log. */
@@ -200,7 +197,7 @@ export interface Reconciled {
   readonly atEpochMs: number
 }
 
-/** The terms of the whole federation. */
+/** The federation-wide policy. */
 export interface PolicyRecord {
   readonly sid: Sid
   readonly version: number
@@ -209,66 +206,64 @@ export interface PolicyRecord {
   readonly authorities: readonly SiteName[]
 }
 
-/** What `debtor` owes `creditor`, and has reserved there. All sums, never negative. */
+/** The amounts that `debtor` owes or has reserved at `creditor`. They are never negative. */
 export interface Account {
   readonly creditor: SiteName
   readonly debtor: SiteName
-  /** Accepted in all. The balance of two sites is the difference of their two accounts. */
+  /** Total accepted. The balance between two sites is the difference of their two accounts. */
   readonly posted: Microcredits
-  /** Asked and not yet answered. */
+  /** Requested in credit holds that the host has not yet granted or declined. */
   readonly asked: Microcredits
-  /** Held and not yet accepted. */
+  /** Reserved by credit holds and not yet accepted. */
   readonly held: Microcredits
-  /** Claimed and not yet accepted, a part of `held`. */
+  /** Claimed and not yet accepted; part of `held`. */
   readonly claimed: Microcredits
-  /** Paid outside, or given up by the creditor. */
+  /** Paid externally, or written off by the creditor. */
   readonly settled: Microcredits
 }
 
 export interface LedgerTables {
-  /** key 'head' */
+  /** Key: 'head'. */
   ledgerHead: LedgerHead
-  /**
-   * key directionKey: `from>to`, for statements to or by the log's own site, and its own `site>*`
-   */
+  /** Key: `directionKey`. The sequences to or from the log's site, including its `site>*`. */
   ledgerDirections: Direction
-  /** key publicKey: public statements of all sites; those of others may have gaps */
+  /** Key: `publicKey`. Public statements of all sites; those of other sites may have gaps. */
   ledgerPublics: { readonly sid: Sid; readonly prev: Sid | '' }
-  /** key site */
+  /** Key: site. */
   ledgerMembers: MemberKeys
-  /** key site */
+  /** Key: site. */
   ledgerAdmissions: Admission
-  /** key sid */
+  /** Key: sid. */
   ledgerTariffs: KnownTariff
-  /** key `creditor>debtor` */
+  /** Key: `creditor>debtor`. */
   ledgerCredits: { readonly limit: Microcredits }
-  /** key `creditor>debtor` */
+  /** Key: `creditor>debtor`. */
   ledgerAccounts: Account
-  /** key sid of the offer */
+  /** Key: sid of the offer. */
   ledgerContracts: ContractRecord
-  /** key sid */
+  /** Key: sid. */
   ledgerHolds: HoldRecord
-  /** key sid of the proposal: open ones only */
+  /** Key: sid of the proposal. Contains only open proposals. */
   ledgerProposals: Proposal
-  /** key sid */
+  /** Key: sid. */
   ledgerGrants: GrantRecord
-  /** key 'federation' */
+  /** Key: 'federation'. */
   ledgerPolicy: PolicyRecord
-  /** key pairKey */
+  /** Key: `pairKey`. */
   ledgerReconciled: Reconciled
-  /** key site: the author of this log has seen a proof that it lied, and gave it no credit since */
+  /** Key: site. Sites proven to have misbehaved that have not been granted credit since. */
   ledgerFrozen: { readonly epoch: number; readonly sid: Sid }
-  /** key authority: what it has paid this site for work on its allocations; not in the book */
+  /** Key: authority. Total that it has paid this site for its allocations; not in snapshots. */
   ledgerAllocationsPaid: Microcredits
-  /** COLD, key entryKey(index): the leaf, a signed note */
+  /** Cold. Key: `entryKey(index)`. The leaf, which is a signed note. */
   ledgerEntries: string
-  /** COLD, key nodeKey(level, index): the hash of a complete subtree of 2^level leaves */
+  /** Cold. Key: `nodeKey(level, index)`. The hash of a complete subtree of 2^level leaves. */
   ledgerNodes: Uint8Array
-  /** COLD, key numberKey: the index of the entry with that number */
+  /** Cold. Key: `numberKey`. The index of the entry with that number. */
   ledgerNumbers: number
 }
 
-/** Tables that are too large for memory: the rules write them and never read them. */
+/** Tables that are too large for memory. The rules write them but never read them. */
 export const coldLedgerTables: ReadonlySet<string> = new Set<keyof LedgerTables>([
   'ledgerEntries',
   'ledgerNodes',
@@ -290,12 +285,12 @@ export function directionKey(from: SiteName, to: string): string {
   return `${from}>${to}`
 }
 
-/** The key of the public statement `n` of `site` in its epoch `e`. */
+/** Returns the table key of public statement `n` of `site` in epoch `e`. */
 export function publicKey(site: SiteName, e: number, n: number): string {
   return numberKey(site, '*', { e, n })
 }
 
-/** The key of any statement. Two statements with one key prove a lie. */
+/** Returns the table key of a statement. Two statements with the same key prove equivocation. */
 export function numberKey(
   from: SiteName,
   to: string,
@@ -304,24 +299,24 @@ export function numberKey(
   return `${directionKey(from, to)}#${at.e}/${entryKey(at.n)}`
 }
 
-/** The key of two sites, in either order. */
+/** Returns the table key of an unordered pair of sites. */
 export function pairKey(left: SiteName, right: SiteName): string {
   return compareBytes(left, right) < 0 ? `${left}+${right}` : `${right}+${left}`
 }
 
-/** The log's head; undefined before `openLedger`. */
+/** Returns the log's head, or undefined before `openLedger`. */
 export function ledgerHead(view: View<LedgerTables>): LedgerHead | undefined {
   return view.get('ledgerHead', headKey)
 }
 
-/** The log's head, where there must be one. */
+/** Returns the head of a log that must be open. */
 export function openHead(view: View<LedgerTables>): LedgerHead {
   const head = ledgerHead(view)
-  assert(head, 'the ledger is open before it is used')
+  assert(head, 'the ledger must be opened before use')
   return head
 }
 
-/** Sets up a log that has no entries yet. */
+/** Stores the log's head. */
 export function putHead(view: View<LedgerTables>, head: LedgerHead): void {
   view.put('ledgerHead', headKey, head)
 }
@@ -338,7 +333,7 @@ export function appendEntry(
   return index
 }
 
-/** Grows the tree by one leaf. */
+/** Appends a leaf to the Merkle tree. */
 export function appendLeaf(view: View<LedgerTables>, leaf: Uint8Array): void {
   const head = openHead(view)
   const { frontier, nodes } = append(head.frontier, leaf)
@@ -360,7 +355,7 @@ export function account(view: View<LedgerTables>, creditor: SiteName, debtor: Si
   )
 }
 
-/** The text that the log key signs for the newest head. */
+/** Returns the checkpoint text of the current head, for the log key to sign. */
 export function checkpointText(view: View<LedgerTables>): string {
   const { site, federation, epoch, frontier } = openHead(view)
   const origin = logOrigin(site, federation, epoch)
@@ -377,7 +372,7 @@ export interface WitnessPolicy {
   readonly quorum: number
 }
 
-/** The sites whose cosignatures count, and how many are enough; none without a policy. */
+/** Returns the witnesses and the quorum; both are empty if there is no policy. */
 export function policyOf(view: View<LedgerTables>): WitnessPolicy {
   return view.get('ledgerPolicy', 'federation') ?? { witnesses: [], quorum: 0 }
 }

@@ -1,6 +1,6 @@
-// Computes prices: the amount for a usage, and the most that tasks can cost. Invariants: a charge
-// is rounded down, so the payer gains the fraction, and a cap is rounded up. The price of any usage
-// within a cap's resources is at most that cap.
+// Computes the price of usage and the maximum cost (cap) of tasks. Invariants: a charge is rounded
+// down in favor of the payer, and a cap is rounded up. The price of any usage within a cap's
+// resources does not exceed that cap.
 
 import {
   microcredits,
@@ -13,7 +13,7 @@ import type { TariffFields, Usage } from './statement.ts'
 
 export type Rates = Pick<TariffFields, 'task' | 'core_hour' | 'gib_hour'>
 
-/** The most that tasks may use. Cores and memory are for each task. */
+/** The resource limits of a set of tasks. Cores and memory are per task. */
 export interface Resources {
   readonly tasks: number
   readonly cores: number
@@ -25,7 +25,7 @@ const secondsPerHour = 3_600n
 const mibPerGib = 1_024n
 const permille = 1_000n
 
-/** The price of a usage: (rates × usage) × factor, rounded down once; at most 2^63 - 1. */
+/** Returns the price of usage: (rates × usage) × factor, rounded down once; at most 2^63 - 1. */
 export function price(rates: Rates, factorPermille: number, usage: Usage): Microcredits {
   const hourly =
     rates.task * BigInt(usage.tasks) * secondsPerHour +
@@ -34,7 +34,7 @@ export function price(rates: Rates, factorPermille: number, usage: Usage): Micro
   return bounded(mulDivDown(hourly, BigInt(factorPermille), secondsPerHour * permille))
 }
 
-/** The most that tasks within `resources` can cost, rounded up; at most 2^63 - 1. */
+/** Returns the maximum cost of tasks within `resources`, rounded up; at most 2^63 - 1. */
 export function capFor(rates: Rates, factorPermille: number, resources: Resources): Microcredits {
   const tasks = BigInt(resources.tasks)
   const walltime = BigInt(resources.walltimeSeconds)

@@ -1,6 +1,6 @@
-// Defines the call for bids that a home sends, and decides which sites can win a job. A call has
-// only what a host needs in order to bid. Sites that cannot win are not asked, each for a stated
-// reason.
+// Defines the call for bids that a home sends, and decides which sites are eligible for a job. A
+// call contains only what a host needs in order to bid. Ineligible sites receive no call, and the
+// reason is recorded.
 //
 // Reasons in order of precedence: placement [ANNOUNCE-1], unreachable [ANNOUNCE-2], cores
 // [ANNOUNCE-3], memory [ANNOUNCE-4] and the others of needs.ts, walltime [ANNOUNCE-5], requirements
@@ -33,7 +33,7 @@ import { zoneOf } from './prices.ts'
 
 export const announcementShape = record({
   fed: hash(),
-  /** The auction's name: 16 hex digits, unique at the home. */
+  /** The auction id: 16 hex digits, unique at the home. */
   auction: hex({ bytes: 8 }),
   home: siteName(),
   tasks: integer({ min: 1, max: limits.tasksPerJob }),
@@ -41,18 +41,18 @@ export const announcementShape = record({
   memory_mib: integer({ min: 1, max: 2 ** 32 }),
   walltime_seconds: integer({ min: 1, max: 366 * 86_400 }),
   inputs_bytes: integer({ min: 0, max: Number.MAX_SAFE_INTEGER }),
-  /** Beyond cores, memory and time; absent: nothing. */
+  /** Requirements other than cores, memory and time. Default: none. */
   needs: optional(needsShape),
-  /** The job's owner, if a site that is asked runs tasks under accounts of their owners. */
+  /** The job's owner. Present if a called site runs tasks under per-user accounts. */
   owner: optional(
     record({
       user: text({ bytesMax: 64, pattern: /^[A-Za-z0-9._-]{1,64}$/ }),
       project: text({ bytesMax: 63, pattern: /^[A-Za-z0-9._@-]{0,63}$/ }),
     }),
   ),
-  /** The allocation that would pay; absent: the home's credit at the host. */
+  /** The allocation that would pay. Default: the home's credit at the host. */
   grant: optional(hash()),
-  /** How long the home collects bids after it has sent this. */
+  /** How long the home collects bids after sending the call. */
   window_ms: integer({ min: 1, max: 600_000 }),
 })
 
@@ -62,7 +62,9 @@ export function sealAnnouncement(announcement: Announcement, signer: Signer): st
   return seal('announce', unshape(announcement), signer).note
 }
 
-/** [ANNOUNCE-10] A call is heard only from the member that signed it. */
+/**
+ * [ANNOUNCE-10] Parses and verifies a call, which is accepted only from the member that signed it.
+ */
 export function readAnnouncement(
   note: string,
   expected: { federation: FederationId; from: SiteName; verifier: Verifier },
@@ -71,18 +73,21 @@ export function readAnnouncement(
   if (!sealed.ok) return sealed
   const decoded = shaped(announcementShape, sealed.value.body)
   if (!decoded.ok) return decoded
-  const wrong =
+  const isInvalid =
     sealed.value.kind !== 'announce' ||
     decoded.value.fed !== expected.federation ||
     decoded.value.home !== expected.from ||
     !verifySealed(sealed.value, expected.verifier)
-  if (wrong) {
-    return refuse({ reason: 'malformed', detail: `not an announcement of ${expected.from}` })
+  if (isInvalid) {
+    return refuse({
+      reason: 'malformed',
+      detail: `not a valid call for bids from ${expected.from}`,
+    })
   }
   return ok(decoded.value)
 }
 
-/** In order of precedence: the first that applies is shown. */
+/** Why a site is ineligible, in order of precedence. The first reason that applies is shown. */
 export type UnfitReason =
   | 'placement'
   | 'unreachable'
@@ -102,28 +107,28 @@ export interface Unfit {
   readonly detail: string
 }
 
-/** What the home knows of a site when it chooses whom to ask. */
+/** The home's information about a site when it selects the recipients of a call. */
 export interface Candidate {
   readonly offer: ClusterOffer
   readonly own: boolean
   readonly up: boolean
-  /** Why nothing can be agreed with the site now, although it is linked. */
+  /** Why no contract is currently possible with the site, although it is connected. */
   readonly apart?: string | undefined
-  /** The most that one task can cost at the site's present prices; 0 at home. */
+  /** Maximum cost of one task at the site's current prices; 0 at the home. */
   readonly taskCap: Microcredits
-  /** The values that expressions can read. */
+  /** The attributes that expressions can read. */
   readonly attributes: Attributes
-  /** The value of the job's own `rank` expression: the larger, the sooner; 0 without one. */
+  /** The value of the job's `rank` expression, where higher is better; 0 if it has none. */
   readonly rank: bigint
-  /** [ACCOUNT-2] Whether our export rules let the owner's jobs go there. */
+  /** [ACCOUNT-2] Whether the local export rules allow the owner's jobs to run at the site. */
   readonly mayGo: boolean
-  /** How much more we may owe the site; undefined at home, where nothing is owed. */
+  /** Remaining credit at the site; undefined for the home itself. */
   readonly creditLeft: Microcredits | undefined
-  /** Decides among equal sites where not all can be asked; drawn for each round of each job. */
+  /** Random tiebreaker for the shortlist, drawn for each round of each job. */
   readonly lot?: string
 }
 
-/** Why this site cannot win the job; undefined: it may be asked. */
+/** Returns why the site is ineligible for the job, or undefined if it is eligible. */
 export function unfit(
   job: JobDocument,
   requirement: Requirement | undefined,
@@ -133,65 +138,72 @@ export function unfit(
   const { offer, own } = candidate
   const listed = job.sites.length === 0 || job.sites.includes(offer.site)
   if (!listed) return { reason: 'placement', detail: `the job allows only ${job.sites.join(', ')}` }
-  if (job.place === 'home' && !own) return { reason: 'placement', detail: 'the job stays at home' }
-  if (job.place === 'remote' && own) return { reason: 'placement', detail: 'the job leaves home' }
+  if (job.place === 'home' && !own)
+    return { reason: 'placement', detail: 'excluded by --place home' }
+  if (job.place === 'remote' && own)
+    return { reason: 'placement', detail: 'excluded by --place remote' }
   if (!candidate.mayGo) {
-    return { reason: 'account', detail: 'the home does not let jobs of this user go there' }
+    return {
+      reason: 'account',
+      detail: "the home's export rules do not allow this user's jobs at the site",
+    }
   }
   if (!candidate.up) return { reason: 'unreachable', detail: 'no connection to the site' }
   if (candidate.apart !== undefined) return { reason: 'unreachable', detail: candidate.apart }
-  // [ANNOUNCE-17] So says the offer of a site that takes no new work.
+  // [ANNOUNCE-17] A site that accepts no new tasks offers zero cores per task.
   if (offer.cores_per_task_max === 0) {
     return { reason: 'draining', detail: closedText(offer) }
   }
   const { cores, memory_mib, walltime_seconds } = job
   const [task, has] = [{ cores, memory_mib, needs: needsOf(job) }, offerHoldings(offer)]
-  const lack = lackOf(task, has)
-  if (!lack.ok) return lack.refusal
+  const resources = lackOf(task, has)
+  if (!resources.ok) return resources.refusal
   if (job.walltime_seconds > offer.walltime_seconds_max) {
-    const wanted = formatDuration(job.walltime_seconds)
-    const most = formatDuration(offer.walltime_seconds_max)
-    return { reason: 'walltime', detail: `a task wants ${wanted}, the site allows at most ${most}` }
+    const requested = formatDuration(job.walltime_seconds)
+    const max = formatDuration(offer.walltime_seconds_max)
+    return {
+      reason: 'walltime',
+      detail: `a task requests ${requested}, but the site allows at most ${max}`,
+    }
   }
-  const misfit = misfitOf({ ...task, walltime_seconds }, has)
-  if (!misfit.ok) return misfit.refusal
+  const combination = misfitOf({ ...task, walltime_seconds }, has)
+  if (!combination.ok) return combination.refusal
   const met = requirement === undefined ? ok(true) : requirement(candidate.attributes)
   if (!met.ok) return { reason: 'requirements', detail: met.refusal.detail }
   if (!met.value) {
     const values = valuesNamed(job.requirements, candidate.attributes)
     const here = values === '' ? '' : `; ${values}`
-    return { reason: 'requirements', detail: `not true here: ${job.requirements}${here}` }
+    return { reason: 'requirements', detail: `requirement not met: ${job.requirements}${here}` }
   }
   return unaffordable(budgetLeft, candidate)
 }
 
-/** [GUEST-4] It may take jobs of other sites at other hours. */
+/** [GUEST-4] Explains why a site is closed, which may be because of its guest hours. */
 function closedText({ at, guests, prices }: ClusterOffer): string {
-  if (!guests || guests.from_ms <= at) return 'the site takes no new work'
+  if (!guests || guests.from_ms <= at) return 'the site is not accepting new tasks'
   const { day, time } = weekTime(guests.from_ms, zoneOf(prices ?? { offset_minutes: 0 }))
-  return `the site takes guests from ${day} ${time} on, by its clock`
+  return `the site accepts guest jobs from ${day} ${time} (site time)`
 }
 
 function unaffordable(budgetLeft: Microcredits, candidate: Candidate): Unfit | undefined {
   const { taskCap, creditLeft } = candidate
   if (creditLeft !== undefined && creditLeft < taskCap) {
     const detail =
-      `one task may cost ${formatCredits(taskCap)}, ` +
-      `the site lets us owe ${formatCredits(creditLeft)} more`
+      `one task may cost ${formatCredits(taskCap)}, but only ${formatCredits(creditLeft)} of ` +
+      'credit is available at the site'
     return { reason: 'credit', detail }
   }
   if (taskCap > budgetLeft) {
     const detail =
-      `one task may cost ${formatCredits(taskCap)}, ` +
-      `the budget has ${formatCredits(budgetLeft)} left`
+      `one task may cost ${formatCredits(taskCap)}, but the budget has ` +
+      `${formatCredits(budgetLeft)} left`
     return { reason: 'budget', detail }
   }
   return undefined
 }
 
 /**
- * [ANNOUNCE-11] Sorts the most promising sites first: free slots, then price, then the lot, then
- * the name.
+ * [ANNOUNCE-11] Sorts the best candidates first: by rank, free cores, price, tiebreaker and name.
  */
 export function compareCandidates(left: Candidate, right: Candidate): number {
   if (left.rank !== right.rank) return left.rank > right.rank ? -1 : 1

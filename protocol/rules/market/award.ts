@@ -1,5 +1,5 @@
 // Ranks the bids for a job by its policy, and decides how many tasks each winner gets. Free slots
-// everywhere come before queue slots anywhere; within each, the best rank comes first.
+// at all sites are filled before any queue slots; each group is filled in rank order.
 
 import { compareBytes, type SiteName } from '../../base/ids.ts'
 import type { Microcredits } from '../../base/units.ts'
@@ -8,18 +8,18 @@ import type { Bid } from './bid.ts'
 
 export interface RankedBid {
   readonly bid: Bid
-  /** The value of the job's own `rank` expression: the larger, the better; 0 without one. */
+  /** The value of the job's `rank` expression, where higher is better; 0 if it has none. */
   readonly rank: bigint
   readonly note: string
-  /** The most that one task can cost on these terms; 0 at home. */
+  /** Maximum cost of one task on these terms; 0 at the home. */
   readonly taskCap: Microcredits
-  /** The time until a task has ended, if it runs its whole walltime on a core of this speed. */
+  /** Time until a task finishes, if it uses its full walltime at this site's speed. */
   readonly completionSeconds: number
-  /** How many tasks the home's credit covers. */
+  /** Number of tasks that the home's credit covers. */
   readonly affordable: number
 }
 
-/** The walltime is stated for the reference core (1000 permille). */
+/** Estimates when a task finishes. The walltime refers to the reference core (1000 permille). */
 export function completionSeconds(bid: Bid, walltimeSeconds: number): number {
   const wait = bid.slots > 0 ? 0 : bid.queue_seconds
   return wait + Math.ceil((walltimeSeconds * 1000) / bid.speed_permille)
@@ -34,7 +34,7 @@ function compareBy(policy: Policy, left: RankedBid, right: RankedBid): number {
     case 'soonest':
       return time || price
     case 'balanced': {
-      // Both are at least 1, so that an offer that is free but very slow does not win.
+      // Add 1 to both factors, so that a free but very slow bid does not always win.
       const cost = (ranked: RankedBid): bigint =>
         (ranked.taskCap + 1n) * BigInt(ranked.completionSeconds + 1)
       const [a, b] = [cost(left), cost(right)]
@@ -47,7 +47,7 @@ function compareRanks(left: bigint, right: bigint): number {
   return left > right ? -1 : left < right ? 1 : 0
 }
 
-/** [AWARD-1] Sorts the bids, the best first. */
+/** [AWARD-1] Sorts the bids, best first. */
 export function rankBids(policy: Policy, bids: readonly RankedBid[]): RankedBid[] {
   return [...bids].sort(
     (left, right) =>
@@ -62,28 +62,26 @@ export interface Allotment {
   readonly tasks: number
 }
 
-/**
- * [AWARD-3] How many of `tasks` each bidder gets now, in order of rank. The rest is placed later.
- */
+/** [AWARD-3] Distributes `tasks` among the bidders in rank order. Any remainder is placed later. */
 export function allot(
   ranked: readonly RankedBid[],
   tasks: number,
   budgetLeft: Microcredits,
 ): Allotment[] {
-  const given = new Map<SiteName, number>()
+  const allotted = new Map<SiteName, number>()
   let left = tasks
   let budget: bigint = budgetLeft
-  const give = (entry: RankedBid, room: number): void => {
+  const assign = (entry: RankedBid, capacity: number): void => {
     const host = entry.bid.host
-    const had = given.get(host) ?? 0
+    const had = allotted.get(host) ?? 0
     const byBudget = entry.taskCap === 0n ? left : Number(budget / entry.taskCap)
-    const count = Math.max(0, Math.min(left, room, entry.affordable - had, byBudget))
+    const count = Math.max(0, Math.min(left, capacity, entry.affordable - had, byBudget))
     if (count === 0) return
-    given.set(host, had + count)
+    allotted.set(host, had + count)
     budget -= entry.taskCap * BigInt(count)
     left -= count
   }
-  for (const entry of ranked) give(entry, entry.bid.slots)
-  for (const entry of ranked) give(entry, entry.bid.queue_slots)
-  return [...given].map(([host, count]) => ({ host, tasks: count }))
+  for (const entry of ranked) assign(entry, entry.bid.slots)
+  for (const entry of ranked) assign(entry, entry.bid.queue_slots)
+  return [...allotted].map(([host, count]) => ({ host, tasks: count }))
 }

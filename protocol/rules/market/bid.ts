@@ -1,11 +1,11 @@
-// Decides a host's answer to a call: a firm bid, or a refusal with its reason. The host reserves
-// what it bids until the bid expires. Its prices are those of its tariff times one factor.
+// Decides a host's response to a call: a binding bid, or a refusal with a reason. The host reserves
+// the capacity until the bid expires. The prices are those of its tariff times one factor.
 //
-// Reasons to refuse, in order of precedence: scheduler_unknown [BID-1], cores [BID-2], memory
-// [BID-3], ability, nodes, gpus and licences (needs.ts), walltime [BID-4], account
-// [ACCOUNT-1], credit [BID-5], draining [BID-6], too_many_bids [BID-7], spool [BID-8], busy
-// [BID-9]. machine/host/bids.ts comes first, with what only the node knows: a home that it deals
-// with no more, or no posted prices (both draining). `gridnode why` prints reason and detail.
+// Refusal reasons, in order of precedence: scheduler_unknown [BID-1], cores [BID-2], memory
+// [BID-3], ability, nodes, gpus and `licences` (needs.ts), walltime [BID-4], account [ACCOUNT-1],
+// credit [BID-5], draining [BID-6], too_many_bids [BID-7], spool [BID-8], busy [BID-9].
+// machine/host/bids.ts first checks the daemon's state: a home that it no longer serves, or no
+// posted prices (both draining). `gridnode why` prints the reason and detail.
 
 import { parseSealed, seal, verifySealed } from '../../base/envelope.ts'
 import type { FederationId, SiteName } from '../../base/ids.ts'
@@ -54,9 +54,11 @@ export const answerShape = union('kind', {
   bid: record({
     kind: literal('bid'),
     ...head,
-    /** Tasks that can start at once. Their slots are reserved until the bid expires. */
+    /**
+     * Number of tasks that can start immediately. Their slots are reserved until the bid expires.
+     */
     slots: integer({ min: 0, max: limits.tasksPerJob }),
-    /** Further tasks that may wait in the host's queue. */
+    /** Number of additional tasks that may wait in the host's queue. */
     queue_slots: integer({ min: 0, max: limits.tasksPerJob }),
     tariff: hash(),
     factor_permille: integer({ min: 1, max: 1_000_000 }),
@@ -73,17 +75,17 @@ export const answerShape = union('kind', {
   }),
 })
 
-/** Waiting tasks may need so many times the host's cores. */
-const machinesWaitingMax = 16
+/** Limit on the cores of waiting tasks, as a multiple of the host's total cores. */
+const backlogFactorMax = 16
 
 export type BidResponse = Shaped<typeof answerShape>
 export type Bid = Extract<BidResponse, { kind: 'bid' }>
 
-export function sealBidAnswer(answer: BidResponse, signer: Signer): string {
-  return seal(answer.kind, unshape(answer), signer).note
+export function sealBidAnswer(response: BidResponse, signer: Signer): string {
+  return seal(response.kind, unshape(response), signer).note
 }
 
-/** [BID-10] An answer counts only from the site that signed it. */
+/** [BID-10] Parses and verifies a response, which is accepted only from the site that signed it. */
 export function readBidAnswer(
   note: string,
   expected: { federation: FederationId; from: SiteName; verifier: Verifier },
@@ -92,46 +94,46 @@ export function readBidAnswer(
   if (!sealed.ok) return sealed
   const decoded = shaped(answerShape, sealed.value.body)
   if (!decoded.ok) return decoded
-  const answer = decoded.value
-  const wrong =
-    sealed.value.kind !== answer.kind ||
-    answer.fed !== expected.federation ||
-    answer.host !== expected.from ||
+  const response = decoded.value
+  const isInvalid =
+    sealed.value.kind !== response.kind ||
+    response.fed !== expected.federation ||
+    response.host !== expected.from ||
     !verifySealed(sealed.value, expected.verifier)
-  return wrong
-    ? refuse({ reason: 'malformed', detail: `not a bid of ${expected.from}` })
-    : ok(answer)
+  return isInvalid
+    ? refuse({ reason: 'malformed', detail: `not a valid bid from ${expected.from}` })
+    : ok(response)
 }
 
-/** What a host considers when it is called. Reserved = open bids and open contracts. */
+/** The host state that determines a bid. Reserved amounts cover open bids and open contracts. */
 export interface HostState extends Holdings {
   readonly coresFree: number
   readonly coresReserved: number
   readonly memoryMibTotal: number
   readonly memoryMibFree: number
   readonly memoryMibReserved: number
-  /** Graphics processors that are neither used nor promised. */
+  /** GPUs that are neither in use nor reserved. */
   readonly gpusLeft: number
   readonly walltimeSecondsMax: number
-  /** The cores that tasks in the queue may need, beyond free ones. */
+  /** Cores that queued tasks may request in addition to the free ones. */
   readonly queueCores: number
-  /** [ACCOUNT-1] Why the owner has no account here; undefined: there is one, or none is needed. */
+  /** [ACCOUNT-1] Why the owner has no local account; absent if it has one or none is required. */
   readonly noAccount?: string
   readonly bidsOpen: number
-  /** How many of the open bids are to this home. */
+  /** Number of open bids to this home. */
   readonly bidsOpenToHome: number
-  /** [GUEST-1] Why a task with this walltime cannot run now, by the hours for guests. */
+  /** [GUEST-1] Why the guest hours do not currently allow a task with this walltime. */
   readonly outOfHours?: string
-  /** [GUEST-2] So soon such a task has to start; absent: at any time. */
+  /** [GUEST-2] Time within which such a task must start; absent if unlimited. */
   readonly startWithinSeconds?: number
   readonly draining: boolean
-  /** How many more tasks the scheduler takes now; undefined: no limit is known. */
+  /** Number of additional tasks that the scheduler accepts now; absent if no limit is known. */
   readonly tasksTaken?: number
   readonly spoolBytesFree: number
-  /** How many such tasks the home may owe us, beside those that we have bid for already. */
+  /** Number of such tasks that the home's credit covers, after existing bids. */
   readonly tasksAffordable: number
   readonly creditDetail: string
-  /** When such a task would start at the latest, by the walltimes of what runs and waits. */
+  /** Latest start of such a task, estimated from the walltimes of running and queued tasks. */
   readonly secondsUntilStart: number
 }
 
@@ -141,7 +143,7 @@ export interface BidRoom {
   readonly queueSeconds: number
 }
 
-/** Decides how many tasks the host bids for, or the first reason to refuse. */
+/** Returns how many tasks the host bids for, or the first reason to refuse. */
 export function considerAnnouncement(
   call: Announcement,
   host: HostState,
@@ -150,67 +152,67 @@ export function considerAnnouncement(
     reason: BidRefusalReason,
     detail: string,
   ): Outcome<never, { reason: BidRefusalReason; detail: string }> => refuse({ reason, detail })
-  const lack = lackOf(call, host)
-  if (!lack.ok) return lack
+  const resources = lackOf(call, host)
+  if (!resources.ok) return resources
   if (call.walltime_seconds > host.walltimeSecondsMax) {
-    const [wanted, most] = [call.walltime_seconds, host.walltimeSecondsMax].map(formatDuration)
-    return no('walltime', `a task wants ${wanted}, at most ${most} here`)
+    const [requested, max] = [call.walltime_seconds, host.walltimeSecondsMax].map(formatDuration)
+    return no('walltime', `a task requests ${requested}, but the site allows at most ${max}`)
   }
-  const misfit = misfitOf(call, host)
-  if (!misfit.ok) return misfit
+  const combination = misfitOf(call, host)
+  if (!combination.ok) return combination
   if (host.outOfHours !== undefined) return no('walltime', host.outOfHours)
   if (host.noAccount !== undefined) return no('account', host.noAccount)
   if (host.tasksAffordable < 1) return no('credit', host.creditDetail)
-  if (host.draining) return no('draining', 'the site takes no new work')
+  if (host.draining) return no('draining', 'the site is not accepting new tasks')
   const full =
     host.bidsOpen >= limits.bidsOpenPerHost || host.bidsOpenToHome >= limits.bidsOpenPerHome
-  if (full) return no('too_many_bids', `${host.bidsOpen} bids are open; ask again later`)
-  // A job without inputs needs some space, too: for its script and its output.
+  if (full) return no('too_many_bids', `too many open bids (${host.bidsOpen}); try again later`)
+  // Even a job without inputs needs space for its script and output.
   if (call.inputs_bytes >= host.spoolBytesFree) {
-    const [wanted, left] = [call.inputs_bytes, host.spoolBytesFree].map(formatBytes)
-    return no('spool', `the inputs take ${wanted}, the spool has ${left} left`)
+    const [requested, left] = [call.inputs_bytes, host.spoolBytesFree].map(formatBytes)
+    return no('spool', `the inputs require ${requested}, but the spool has ${left} available`)
   }
   if (host.tasksTaken === 0) {
-    return no('busy', 'its scheduler takes no more tasks at present')
+    return no('busy', 'the scheduler is currently not accepting more tasks')
   }
-  const room = roomFor(call, host)
-  if (room.slots === 0 && room.queueSlots === 0) {
+  const capacity = capacityFor(call, host)
+  if (capacity.slots === 0 && capacity.queueSlots === 0) {
     const wait = formatDuration(host.secondsUntilStart)
-    // Free cores may be promised already, by open bids and to tasks that will come.
+    // Free cores may already be reserved for open bids and expected tasks.
     const left = Math.max(0, host.coresFree - host.coresReserved)
     return no(
       'busy',
-      `no room; ${left} of ${host.coresTotal} cores free and not promised, ` +
-        `one more would start within ${wait}`,
+      `no capacity; ${left} of ${host.coresTotal} cores are free and unreserved, and another ` +
+        `task would start within ${wait}`,
     )
   }
-  return ok(room)
+  return ok(capacity)
 }
 
 /**
- * [BID-9] Whether a task may wait here. Each task must have a place in some queue, or narrower ones
- * would always go first. A task of an array waits where nothing else does, however wide it is; a
- * single task waits behind others.
+ * [BID-9] Checks whether a task may be queued here. Every task must be able to queue somewhere, or
+ * smaller tasks would starve it. An array task of any width is queued only if no others are
+ * waiting; a single task may queue behind others.
  */
 function mayWait({ tasks }: Announcement, host: HostState): boolean {
   const waiting = host.coresReserved - host.coresFree
-  const most = tasks === 1 ? machinesWaitingMax * host.coresTotal : 0
-  return host.queueCores > 0 && waiting <= most
+  const max = tasks === 1 ? backlogFactorMax * host.coresTotal : 0
+  return host.queueCores > 0 && waiting <= max
 }
 
-function roomFor(call: Announcement, host: HostState): BidRoom {
+function capacityFor(call: Announcement, host: HostState): BidRoom {
   const coresLeft = host.coresFree - host.coresReserved
   const memoryLeft = host.memoryMibFree - host.memoryMibReserved
   const byCores = Math.floor(coresLeft / call.cores)
   const byMemory = Math.floor(memoryLeft / call.memory_mib)
-  // The host reserves no more than the home could pay for.
+  // The host reserves no more than the home can pay for.
   const tasks = Math.min(call.tasks, host.tasksAffordable, host.tasksTaken ?? call.tasks)
   const gpus = call.needs?.gpus ?? 0
   const byGpus = gpus === 0 ? tasks : Math.floor(host.gpusLeft / gpus)
-  // [BID-12] A task that delays none of the waiting ones may run before them.
-  const between = host.secondsUntilStart === 0 && gpus === 0 ? 1 : 0
-  const slots = Math.max(between, Math.min(byCores, byMemory, byGpus, tasks))
-  // Reservations beyond the free cores already wait, and use up room in the queue.
+  // [BID-12] A task that delays no waiting task may be backfilled.
+  const backfill = host.secondsUntilStart === 0 && gpus === 0 ? 1 : 0
+  const slots = Math.max(backfill, Math.min(byCores, byMemory, byGpus, tasks))
+  // Reservations beyond the free cores are already waiting and use queue capacity.
   const queueLeft = host.queueCores + Math.min(0, coresLeft)
   const first = slots === 0 && mayWait(call, host) ? 1 : 0
   const queued = Math.max(first, Math.floor(queueLeft / call.cores))
@@ -219,7 +221,7 @@ function roomFor(call: Announcement, host: HostState): BidRoom {
   return { slots, queueSlots, queueSeconds: host.secondsUntilStart }
 }
 
-/** [GUEST-2] How many tasks of the queue can start in time, if each takes its whole walltime. */
+/** [GUEST-2] Counts the queued tasks that can start in time, if each uses its full walltime. */
 function startingInTime(call: Announcement, host: HostState): number {
   const { startWithinSeconds = Infinity, secondsUntilStart, coresTotal } = host
   const left = startWithinSeconds - secondsUntilStart

@@ -1,6 +1,6 @@
-// Rules for a contract between a home and a host, for one job. Its tasks run in tranches, each paid
-// by one hold. The home commits only as many tasks as keep the host's slots busy. The rest can go
-// wherever a slot opens first.
+// Rules for a contract between a home and a host for one job. Its tasks run in tranches, each paid
+// for by one credit hold. The home commits only enough tasks to keep the host's slots busy, so the
+// rest can be placed wherever a slot becomes free first.
 
 import { sha256Hex } from '../../base/crypto.ts'
 import { encode } from '../../base/encoding.ts'
@@ -22,18 +22,18 @@ import type { Owner } from '../jobs/users/account-map.ts'
 import type { ContractOffer } from '../ledger/statement.ts'
 import type { Bid } from './bid.ts'
 
-/** A tree with the size of its files. */
+/** A tree hash and the size of the tree's files. */
 export const inputTreeShape = record({
   tree: hash(),
   bytes: integer({ min: 0, max: Number.MAX_SAFE_INTEGER }),
 })
 export type InputTree = Shaped<typeof inputTreeShape>
 
-/** The document of a tranche. The hold has its hash, with a salt. */
+/** The document of a tranche. The credit hold contains its salted hash. */
 export const trancheDocumentShape = record({
   salt: hex({ bytes: 16 }),
   tasks: text({ bytesMax: 65_536 }),
-  /** The inputs of its tasks; absent: those that the job names. */
+  /** The inputs of its tasks. Default: the job's inputs. */
   inputs: optional(inputTreeShape),
 })
 export type TrancheDocument = Shaped<typeof trancheDocumentShape>
@@ -42,7 +42,7 @@ export function trancheCommitment(document: TrancheDocument): Hash {
   return sha256Hex('gridnode/v1/tranche\n', encode(unshape(document)))
 }
 
-/** The document of a tranche, from the record of either site. */
+/** Builds the document of a tranche from the home's or the host's record. */
 export function trancheDocument({
   salt,
   tasks,
@@ -55,7 +55,7 @@ export function trancheDocument({
   return { salt, tasks: formatRanges(tasks), ...(inputs && { inputs }) }
 }
 
-/** [CONTRACT-2] The tasks of a document; undefined when the hold has another hash or number. */
+/** [CONTRACT-2] Returns a document's tasks, or undefined if the hold's hash or count differs. */
 export function trancheTasks(
   document: TrancheDocument,
   committed: { readonly doc: Hash; readonly tasks: number },
@@ -66,7 +66,7 @@ export function trancheTasks(
   return rangesSize(tasks) <= limits.tasksPerTranche ? tasks : undefined
 }
 
-/** The terms that the home offers. */
+/** Builds the terms that the home offers. */
 export function termsFor(options: {
   readonly job: JobDocument
   readonly jobSid: Hash
@@ -106,7 +106,7 @@ export interface ChosenAccount {
   readonly owner: Owner
 }
 
-/** A bid, as the host remembers it until it expires or becomes a contract. */
+/** A bid, as the host stores it until it expires or becomes a contract. */
 export interface OpenBid {
   readonly auction: string
   readonly home: SiteName
@@ -115,24 +115,24 @@ export interface OpenBid {
   readonly cores: number
   readonly memoryMib: number
   readonly walltimeSeconds: number
-  /** Graphics processors of a task; absent: none. */
+  /** GPUs per task; absent if none. */
   readonly gpus?: number
-  /** The scheduler's queue that the price is for; absent: the usual ones. */
+  /** The scheduler queue to which the price applies; absent for the default queues. */
   readonly queue?: string
-  /** The row of the price list that the host's own program chose; absent: none. */
+  /** The price list row that the host's pricing program selected, if any. */
   readonly row?: string
   /** The local account for the job, and its owner. */
   readonly account?: ChosenAccount
   readonly expiresEpochMs: number
 }
 
-/** [CONTRACT-1] Why a host does not agree to an offered contract; undefined: it must. */
+/** [CONTRACT-1] Returns why the host rejects a contract offer, or undefined if it must agree. */
 export function disagreement(
   terms: ContractOffer,
   openBid: OpenBid | undefined,
   nowEpochMs: number,
 ): string | undefined {
-  if (!openBid || openBid.noteHash !== terms.bid) return 'no such bid is open'
+  if (!openBid || openBid.noteHash !== terms.bid) return 'no matching open bid'
   if (openBid.expiresEpochMs <= nowEpochMs) return 'the bid has expired'
   const same =
     terms.tariff === openBid.bid.tariff &&
@@ -140,7 +140,7 @@ export function disagreement(
     terms.factor_permille === openBid.bid.factor_permille &&
     terms.memory_mib === openBid.memoryMib &&
     terms.walltime_s === openBid.walltimeSeconds
-  return same ? undefined : 'the terms are not those of the bid'
+  return same ? undefined : 'the terms do not match the bid'
 }
 
 export interface ContractRoom {
@@ -148,10 +148,10 @@ export interface ContractRoom {
   readonly queueSlots: number
 }
 
-/** [CONTRACT-5] The most open tasks of a contract: as many as were bid, and a few more. */
+/** [CONTRACT-5] Returns the maximum open tasks of a contract: the slots of the bid plus half. */
 export function tasksCommittedMax({ slots, queueSlots }: ContractRoom): number {
-  const room = slots + queueSlots
-  return room + Math.ceil(room / 2)
+  const capacity = slots + queueSlots
+  return capacity + Math.ceil(capacity / 2)
 }
 
 export interface Ran {
@@ -159,22 +159,22 @@ export interface Ran {
   readonly ms: number
 }
 
-const placeMs = 10_000
+const slotWorkMs = 10_000
 
 /**
- * [CONTRACT-7] How many brief tasks share one slot: as many as take ten seconds, by those that have
- * run, and at most `most`.
+ * [CONTRACT-7] Returns how many short tasks share one slot: ten seconds of work, estimated from
+ * completed tasks, and at most `max`.
  */
-export function tasksPerPlace({ tasks, ms }: Ran, most: number): number {
+export function tasksPerPlace({ tasks, ms }: Ran, max: number): number {
   if (tasks === 0) return 1
-  return Math.max(1, Math.min(most, Math.floor((placeMs * tasks) / Math.max(1, ms))))
+  return Math.max(1, Math.min(max, Math.floor((slotWorkMs * tasks) / Math.max(1, ms))))
 }
 
 /**
- * How many more tasks to commit to a host now; `outstanding` ones are there already. With plenty of
- * work, a few tasks beyond the slots hide the round trip. When little is left they would only keep
- * tasks from slots elsewhere. So then there are none, unless the tasks are so `brief` that the
- * round trip would cost more.
+ * Returns how many more tasks to commit to a host that already has `outstanding` tasks. With plenty
+ * of work left, a few tasks beyond the slots hide the round-trip latency. Near the end of a job
+ * they would only withhold tasks from slots elsewhere, so none are added unless the tasks are so
+ * short (`brief`) that the round trip would cost more.
  */
 export function tasksToCommit(options: {
   readonly waiting: number
@@ -184,13 +184,20 @@ export function tasksToCommit(options: {
   readonly brief?: boolean
   readonly perPlace?: number
 }): number {
-  const { waiting, outstanding, room, slotsElsewhere, brief = false, perPlace = 1 } = options
-  const slots = room.slots + room.queueSlots
+  const {
+    waiting,
+    outstanding,
+    room: capacity,
+    slotsElsewhere,
+    brief = false,
+    perPlace = 1,
+  } = options
+  const slots = capacity.slots + capacity.queueSlots
   const plenty = waiting > 2 * (slots + slotsElsewhere)
-  const stub = plenty || brief
-  const target = stub ? tasksCommittedMax(room) * perPlace : slots
+  const prefetch = plenty || brief
+  const target = prefetch ? tasksCommittedMax(capacity) * perPlace : slots
   const missing = target - outstanding
-  // In batches, because a hold costs four statements for any number of tasks.
-  const batch = stub ? Math.min(waiting, Math.max(1, Math.floor((slots * perPlace) / 4))) : 1
+  // Commit in batches, because a hold costs four statements for any number of tasks.
+  const batch = prefetch ? Math.min(waiting, Math.max(1, Math.floor((slots * perPlace) / 4))) : 1
   return missing >= batch ? Math.min(waiting, missing, limits.tasksPerTranche) : 0
 }

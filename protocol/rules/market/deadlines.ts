@@ -1,20 +1,20 @@
-// Decides which sites can still run a task by the times that its owner has set. A task counts with
-// its whole walltime at the speed of the site, as in AWARD-1.
+// Decides which sites can still meet a job's deadline and latest start time. A task is assumed to
+// use its full walltime at the site's speed, as in AWARD-1.
 
 import type { Constraints } from '../jobs/constraints.ts'
 
 export interface Times {
-  /** Every task has ended by then; Infinity: whenever. */
+  /** Time by which all tasks must finish; Infinity if unconstrained. */
   readonly endMs: number
-  /** Every task has started by then; Infinity: whenever. */
+  /** Time by which all tasks must start; Infinity if unconstrained. */
   readonly startMs: number
   readonly walltimeSeconds: number
 }
 
-/** Between the award and the start lie messages, staging and the host's scheduler. */
+/** Margin between the award and the start, for messages, staging and the host's scheduler. */
 export const reserveMs = 15_000
 
-/** Undefined: the job may start and end whenever. */
+/** Returns a job's time constraints, or undefined if it has none. */
 export function timesOf(
   job: Pick<Constraints, 'deadline_ms' | 'start_by_ms'> & { readonly walltime_seconds: number },
 ): Times | undefined {
@@ -27,7 +27,7 @@ export function runMs(walltimeSeconds: number, speedPermille: number): number {
   return Math.ceil((walltimeSeconds * 1_000_000) / speedPermille)
 }
 
-/** [AWARD-6] The last moment at which a site of this speed may start a task. */
+/** [AWARD-6] Returns the latest time at which a site of this speed may start a task. */
 export function latestStart({ endMs, startMs, walltimeSeconds }: Times, speed: number): number {
   return Math.min(startMs, endMs - runMs(walltimeSeconds, speed) - reserveMs)
 }
@@ -35,32 +35,32 @@ export function latestStart({ endMs, startMs, walltimeSeconds }: Times, speed: n
 export interface TimedRoom {
   readonly slots: number
   readonly queueSlots: number
-  /** When a queue slot would start its task at the latest. */
+  /** Maximum wait until a queue slot starts its task. */
   readonly queueSeconds: number
   readonly speedPermille: number
 }
 
-/** [AWARD-6] The slots of a site that start their first task in time. */
+/** [AWARD-6] Returns the slots of a site that can start their first task in time. */
 export function roomInTime(
   times: Times,
-  room: TimedRoom,
+  capacity: TimedRoom,
   nowMs: number,
 ): { readonly slots: number; readonly queueSlots: number } {
-  const latest = latestStart(times, room.speedPermille)
+  const latest = latestStart(times, capacity.speedPermille)
   return {
-    slots: nowMs <= latest ? room.slots : 0,
-    queueSlots: nowMs + room.queueSeconds * 1_000 <= latest ? room.queueSlots : 0,
+    slots: nowMs <= latest ? capacity.slots : 0,
+    queueSlots: nowMs + capacity.queueSeconds * 1_000 <= latest ? capacity.queueSlots : 0,
   }
 }
 
-/** How many tasks a site can start in time, one after the other in its slots. */
-export function tasksInTime(times: Times, room: TimedRoom, nowMs: number): number {
-  const { slots, queueSlots } = roomInTime(times, room, nowMs)
-  const left = latestStart(times, room.speedPermille) - nowMs
+/** Returns how many tasks a site can start in time, running them consecutively in its slots. */
+export function tasksInTime(times: Times, capacity: TimedRoom, nowMs: number): number {
+  const { slots, queueSlots } = roomInTime(times, capacity, nowMs)
+  const left = latestStart(times, capacity.speedPermille) - nowMs
   if (slots + queueSlots === 0) return 0
   if (left === Infinity) return Infinity
-  const run = runMs(times.walltimeSeconds, room.speedPermille)
-  const [later, queuedLater] = [left, left - room.queueSeconds * 1_000].map(
+  const run = runMs(times.walltimeSeconds, capacity.speedPermille)
+  const [later, queuedLater] = [left, left - capacity.queueSeconds * 1_000].map(
     (ms) => 1 + Math.floor(Math.max(0, ms) / run),
   ) as [number, number]
   return slots * later + queueSlots * queuedLater

@@ -1,17 +1,17 @@
-// Decides by a site's hours for guests whether a task of another site can run there: its whole
-// walltime has to end while guests may be here.
+// Decides whether a guest task can run at a site: its full walltime must fit within the site's
+// guest hours.
 
 import { formatDuration } from '../../base/units.ts'
 import { closesAt, opensAt, weekTime, type Span, type Zone } from '../jobs/hours.ts'
 
 export interface GuestRules extends Zone {
-  /** Empty: always. */
+  /** Guest hours; empty means always. */
   readonly hours: readonly Span[]
-  /** Of all guests together, at any time; 0: no limit. */
+  /** Maximum cores in use by all guest jobs together; 0 means unlimited. */
   readonly cores: number
 }
 
-/** When guests may be here, now or next; without an end: for ever. */
+/** The current or next interval of guest hours; unbounded if it has no end. */
 export interface GuestSpan {
   readonly fromEpochMs: number
   readonly untilEpochMs?: number
@@ -23,12 +23,12 @@ export function guestSpan(rules: GuestRules, nowMs: number): GuestSpan {
   return { fromEpochMs, ...(untilEpochMs !== undefined && { untilEpochMs }) }
 }
 
-/** Schedulers see that a task is due, start it and end it up to so much later. */
+/** Margin for the scheduler's delays in dispatching, starting and terminating a task. */
 export const guestMarginMs = 60_000
 
 /**
- * Until when a task with this walltime may start, if it comes now; undefined: at any time. Before
- * `nowMs`: not in this span, or guests are not here now.
+ * Returns the latest start for a task with this walltime, or undefined if unconstrained. A result
+ * before `nowMs` means that the site is closed to guests, or closes too soon.
  */
 export function guestStartBy(
   rules: GuestRules,
@@ -40,7 +40,7 @@ export function guestStartBy(
   return untilEpochMs && untilEpochMs - guestMarginMs - walltimeSeconds * 1_000
 }
 
-/** [GUEST-1] Why a task with this walltime cannot start now; undefined: it can. */
+/** [GUEST-1] Returns why a task with this walltime cannot start now, or undefined if it can. */
 export function whyNoGuest(
   rules: GuestRules,
   walltimeSeconds: number,
@@ -48,14 +48,14 @@ export function whyNoGuest(
 ): string | undefined {
   if ((guestStartBy(rules, walltimeSeconds, nowMs) ?? Infinity) >= nowMs) return undefined
   const { fromEpochMs, untilEpochMs = 0 } = guestSpan(rules, nowMs)
-  if (fromEpochMs > nowMs) return `guests from ${timeText(rules, fromEpochMs, nowMs)} on`
+  if (fromEpochMs > nowMs) return `guest hours start at ${timeText(rules, fromEpochMs, nowMs)}`
   const seconds = Math.max(0, Math.floor((untilEpochMs - guestMarginMs - nowMs) / 1_000))
-  return `guests until ${timeText(rules, untilEpochMs, nowMs)}: ${formatDuration(seconds)} left`
+  return `guest hours end at ${timeText(rules, untilEpochMs, nowMs)}: ${formatDuration(seconds)} left`
 }
 
 const dayMs = 24 * 3_600_000
 
-/** `08:00`, and with its day when that is not within a day. */
+/** Formats a time as `08:00`, with the weekday if it is a day or more ahead. */
 function timeText(rules: GuestRules, atMs: number, nowMs: number): string {
   const { day, time } = weekTime(atMs, rules)
   return atMs - nowMs < dayMs ? time : `${day} ${time}`
@@ -64,20 +64,20 @@ function timeText(rules: GuestRules, atMs: number, nowMs: number): string {
 const stepSeconds = 300
 
 /**
- * [GUEST-4] The longest walltime that a guest may ask for now, of `most` and in whole steps, and
- * when that changes; 0: none.
+ * [GUEST-4] Returns the longest walltime that a guest job may request now, and when that changes.
+ * It is rounded down to a step and capped at `max`; 0 means that no guest job can start.
  */
 export function guestWalltime(
   rules: GuestRules,
-  most: number,
+  max: number,
   nowMs: number,
 ): { readonly seconds: number; readonly untilEpochMs?: number } {
   const { fromEpochMs, untilEpochMs } = guestSpan(rules, nowMs)
   if (fromEpochMs > nowMs) return { seconds: 0, untilEpochMs: fromEpochMs }
-  if (untilEpochMs === undefined) return { seconds: most }
+  if (untilEpochMs === undefined) return { seconds: max }
   const left = Math.floor((untilEpochMs - guestMarginMs - nowMs) / 1_000)
   const seconds = Math.max(0, Math.floor(left / stepSeconds) * stepSeconds)
   if (seconds === 0) return { seconds, untilEpochMs }
-  const kept = Math.min(most, seconds)
-  return { seconds: kept, untilEpochMs: nowMs + (left - kept + 1) * 1_000 }
+  const capped = Math.min(max, seconds)
+  return { seconds: capped, untilEpochMs: nowMs + (left - capped + 1) * 1_000 }
 }

@@ -1,6 +1,6 @@
-// Computes the hash in a pulse: over all tranches between a host and a home. Both compute it from
-// their own records. It shows at once whether a message between them was lost, and has one length
-// however much runs.
+// Computes the heartbeat hash over all tranches between a host and a home. Each side computes it
+// from its own records, so a mismatch immediately reveals a lost message. Its size does not depend
+// on the number of tasks.
 
 import { sha256Hex } from '../../base/crypto.ts'
 import { compareBytes, type Hash, type TrancheId } from '../../base/ids.ts'
@@ -8,13 +8,13 @@ import { formatRanges, type Ranges } from '../../base/ranges.ts'
 
 export interface Leased {
   readonly id: TrancheId
-  /** The home's newest directive. */
+  /** The home's latest directive. */
   readonly directive: 'go' | 'stop'
-  /** Tasks whose results the home has. */
+  /** Tasks whose results the home has fetched. */
   readonly taken: Ranges
 }
 
-/** The hash does not depend on the order of the tranches. */
+/** Hashes the tranches, independently of their order. */
 export function leasedDigest(tranches: readonly Leased[]): Hash {
   const lines = tranches.map(
     ({ id, directive, taken }) => `${id} ${directive} ${formatRanges(taken)}\n`,

@@ -1,21 +1,21 @@
-// Decides how many of a job's waiting tasks each of its hosts may get. Until the end of the job is
-// near there is no bound. Then tasks rather wait for a fast host than end later at a slow one
+// Decides how many of a job's pending tasks each of its hosts may get. The limit matters only near
+// the end of the job, when waiting for a fast host is better than finishing later at a slow one
 // [AWARD-5].
 
-/** The slots of one host, as the home knows them. */
+/** The slots of one host, according to the home. */
 export interface Lanes {
   readonly taskMs: number
-  /** When each slot has done its running and waiting tasks: milliseconds from now. */
+  /** Milliseconds until each slot has finished its running and queued tasks. */
   readonly freeMs: readonly number[]
 }
 
-/** Longer than any walltime. Times the number of a job's tasks it is still a safe integer. */
+/** Exceeds any walltime, yet remains a safe integer when multiplied by a job's task count. */
 const taskMsMax = 4 * 10 ** 10
 const freeMsMax = 10 ** 15
 
 /**
- * The share of `waiting` tasks for each host, in the order of `hosts`. Together they are at least
- * `waiting`, and more when several slots would end at the same time; unless there is no host.
+ * Returns each host's share of the `waiting` tasks, in the order of `hosts`. Unless there is no
+ * host, the shares total at least `waiting`, and more if several slots would finish simultaneously.
  */
 export function sharesOf(waiting: number, hosts: readonly Lanes[]): number[] {
   const bounded = hosts.map(boundedLanes)
@@ -25,7 +25,7 @@ export function sharesOf(waiting: number, hosts: readonly Lanes[]): number[] {
     )
   const enough = (timeMs: number): boolean =>
     countBy(timeMs).reduce((sum, count) => sum + count, 0) >= waiting
-  // A single slot would have done all tasks by then.
+  // Upper bound: a single slot would finish all tasks by then.
   const latest = bounded.reduce(
     (least, { taskMs, freeMs }) =>
       freeMs.reduce((found, free) => Math.min(found, free + waiting * taskMs), least),
@@ -42,18 +42,18 @@ export function sharesOf(waiting: number, hosts: readonly Lanes[]): number[] {
 }
 
 function boundedLanes({ taskMs, freeMs }: Lanes): Lanes {
-  const bound = (ms: number, { least, most }: { least: number; most: number }): number =>
+  const clamp = (ms: number, { least, most }: { least: number; most: number }): number =>
     Math.min(most, Math.max(least, ms))
   return {
-    taskMs: bound(taskMs, { least: 1, most: taskMsMax }),
-    freeMs: freeMs.map((ms) => bound(ms, { least: 0, most: freeMsMax })),
+    taskMs: clamp(taskMs, { least: 1, most: taskMsMax }),
+    freeMs: freeMs.map((ms) => clamp(ms, { least: 0, most: freeMsMax })),
   }
 }
 
 /**
- * Computes when the slots of a host are free. Each running task has one, and `queued` tasks come
- * before any others. More tasks may run than the `slots` that were promised. One that is overdue is
- * no further slot, because the report of its end may be on its way.
+ * Computes when the slots of a host become free. Each running task occupies one, and `queued` tasks
+ * precede new ones. More tasks may be running than the `slots` of the bid. An overdue task does not
+ * imply an extra slot, because its final report may be in transit.
  */
 export function lanesOf({
   slots,
@@ -62,7 +62,7 @@ export function lanesOf({
   taskMs,
 }: {
   readonly slots: number
-  /** How long each running task has run. */
+  /** Elapsed time of each running task. */
   readonly ranMs: readonly number[]
   readonly queued: number
   readonly taskMs: number
@@ -79,7 +79,7 @@ export function lanesOf({
   }
 }
 
-/** A task that is late is taken to run as long again as it is late. */
+/** Estimates the remaining time. An overdue task is assumed to need its overrun once more. */
 function leftMs(ranMs: number, taskMs: number): number {
   return Math.abs(taskMs - ranMs)
 }

@@ -1,9 +1,10 @@
-// Defines a site's offer: its resources, prices and addresses. The site signs it and sends it by
-// gossip. Each node keeps the newest offer of each site: together they are the directory.
+// Defines a site's offer: its resources, prices and addresses. The site signs the offer and
+// publishes it by gossip. Each daemon stores the newest offer of every site; together they form the
+// directory.
 //
 // Refusals in order of precedence: malformed [OFFER-1], wrong_federation [OFFER-2], not_newer
-// [OFFER-3], wrong_author [OFFER-4], bad_signature [OFFER-5], expired [OFFER-6]. What is known
-// already is dropped before its signature costs anything.
+// [OFFER-3], wrong_author [OFFER-4], bad_signature [OFFER-5], expired [OFFER-6]. A known offer is
+// dropped before the cost of verifying its signature is incurred.
 
 import { parseSealed, seal, verifySealed, type Sealed } from '../../base/envelope.ts'
 import type { FederationId, SiteName } from '../../base/ids.ts'
@@ -55,7 +56,7 @@ const attributeName = text({ bytesMax: 64, pattern: /^[a-z][a-z0-9_]*$/ })
 export const offerShape = openRecord({
   fed: hash(),
   site: siteName(),
-  /** Grows with every offer of the site, also after a restart. */
+  /** Increases with every offer of the site, including across restarts. */
   sequence: integer({ min: 1, max: Number.MAX_SAFE_INTEGER }),
   at: count(),
   valid_seconds: integer({ min: 1, max: 86_400 }),
@@ -67,24 +68,24 @@ export const offerShape = openRecord({
   memory_mib_free: count(),
   tasks_queued: count(),
   tasks_running: count(),
-  /** The largest task, which has to fit into one node of the site. */
+  /** Limits for a task that runs on a single node. */
   cores_per_task_max: count(),
   memory_mib_per_task_max: count(),
   walltime_seconds_max: count(),
-  /** 1000 = the reference core. */
+  /** Core speed, where 1000 is the reference core. */
   speed_permille: integer({ min: 1, max: 1_000_000 }),
   tariff: hash(),
   rate_task: amount(),
   rate_core_hour: amount(),
   rate_gib_hour: amount(),
   /**
-   * What each member may owe the site that has no limit of its own; absent: nothing. Sites say it
-   * in a federation of more than 256.
+   * Default credit limit for members without an individual limit; absent if there is none.
+   * Published in federations of more than 256 sites.
    */
   credit: optional(amount()),
-  /** The present factor on the site's posted prices. */
+  /** The current factor on the site's posted prices. */
   factor_permille: integer({ min: 1, max: 1_000_000 }),
-  /** 1: the site's bidding program has set that factor; absent: its load. */
+  /** 1 if the site's bidding program set the factor; absent if it derives from the load. */
   factor_by_program: optional(integer({ min: 0, max: 1 })),
   attributes: list(
     union('kind', {
@@ -93,33 +94,33 @@ export const offerShape = openRecord({
     }),
     { max: limits.attributesPerOffer },
   ),
-  /** [GUEST-4] When and on how many cores jobs of other sites may run; absent: no limit. */
+  /** [GUEST-4] When and on how many cores guest jobs may run. Default: no limit. */
   guests: optional(
     openRecord({
-      /** The present span, or the next one; without an end it has none. */
+      /** The current or next interval of guest hours; unbounded if `until_ms` is absent. */
       from_ms: count(),
       until_ms: optional(count()),
       cores: optional(count()),
     }),
   ),
-  /** [PRICE-5] The whole price list; absent at older sites, whose prices are those above. */
+  /** [PRICE-5] The complete price list. Older sites omit it and charge the rates above. */
   prices: optional(priceListShape),
-  /** Abilities of the scheduler beyond the usual ones; absent: none. */
+  /** Optional capabilities of the scheduler. Default: none. */
   abilities: optional(knownOf(abilityNames, { max: 64 })),
-  /** [RUN-13] The limit for the new and changed files of one task; absent at released sites. */
+  /** [RUN-13] Size limit for the new and changed files of one task; absent at released sites. */
   results_mib_max: optional(count()),
   nodes_total: optional(count()),
   gpus_total: optional(count()),
   gpus_free: optional(count()),
   licences: optional(list(opened(licenseShape), { max: 64 })),
   queues: optional(list(text({ bytesMax: 64 }), { max: 64 })),
-  /** Where no task can have the largest of each: what one can have together. */
+  /** The largest resource combinations, if no task can have all the maximums together. */
   largest: optional(list(opened(largestShape), { max: largestMax })),
 })
 
 export type ClusterOffer = Shaped<typeof offerShape>
 
-/** The part of an offer that needs.ts checks. */
+/** Extracts the resources that needs.ts checks from an offer. */
 export function offerHoldings(offer: ClusterOffer): Holdings {
   return {
     coresTotal: offer.cores_total,
@@ -133,9 +134,7 @@ export function offerHoldings(offer: ClusterOffer): Holdings {
   }
 }
 
-/**
- * An offer with its note, as the directory keeps it. `expiresEpochMs` is by the keeper's own clock.
- */
+/** An offer and its note, as stored in the directory. `expiresEpochMs` is by the local clock. */
 export interface KeptOffer {
   readonly offer: ClusterOffer
   readonly note: string
@@ -154,7 +153,7 @@ export interface OfferRefusal {
   readonly detail: string
 }
 
-/** How far the clocks of two sites may differ before a fresh offer counts as expired. */
+/** Maximum clock skew between two sites before a fresh offer is considered expired. */
 export const offerClockSkewMsMax = 10 * 60_000
 
 export function sealOffer(offer: ClusterOffer, signer: Signer): string {
@@ -163,15 +162,15 @@ export function sealOffer(offer: ClusterOffer, signer: Signer): string {
 
 export interface OfferContext {
   readonly federation: FederationId
-  /** The author's statement key, if the author is a member. */
+  /** Returns the author's statement key, if the author is a member. */
   readonly verifierOf: (site: SiteName) => Verifier | undefined
   readonly known: (site: SiteName) => KeptOffer | undefined
   readonly nowEpochMs: number
 }
 
 /**
- * Decides whether an offer replaces the known one. An old one is dropped before its signature costs
- * anything.
+ * Validates an offer and decides whether it replaces the known one. A stale offer is dropped before
+ * its signature is verified.
  */
 export function considerOffer(
   note: string,
@@ -183,11 +182,14 @@ export function considerOffer(
   if (!offer.ok) return offer
   const { fed, site, sequence, at, valid_seconds } = offer.value
   if (fed !== context.federation) {
-    return refuse({ reason: 'wrong_federation', detail: `an offer of federation ${fed}` })
+    return refuse({ reason: 'wrong_federation', detail: `the offer belongs to federation ${fed}` })
   }
   const known = context.known(site)
   if (known && known.offer.sequence >= sequence) {
-    return refuse({ reason: 'not_newer', detail: `${site} is known at ${known.offer.sequence}` })
+    return refuse({
+      reason: 'not_newer',
+      detail: `offer ${known.offer.sequence} of ${site} is already known`,
+    })
   }
   const verifier = context.verifierOf(site)
   if (!verifier) return refuse({ reason: 'wrong_author', detail: `${site} is not a member` })
@@ -197,7 +199,10 @@ export function considerOffer(
   const now = context.nowEpochMs
   const expiresByAuthor = at + valid_seconds * 1000
   if (expiresByAuthor + offerClockSkewMsMax < now) {
-    return refuse({ reason: 'expired', detail: `valid until ${expiresByAuthor}, now ${now}` })
+    return refuse({
+      reason: 'expired',
+      detail: `expired at ${expiresByAuthor}; the current time is ${now}`,
+    })
   }
   const expiresEpochMs = now + valid_seconds * 1000
   return ok({ offer: offer.value, note, receivedEpochMs: now, expiresEpochMs })
@@ -211,9 +216,7 @@ function readOffer(sealed: Sealed): Outcome<ClusterOffer, OfferRefusal> {
   return decoded.ok ? decoded : refuse({ reason: 'malformed', detail: decoded.refusal.detail })
 }
 
-/**
- * The values that an expression can read from an offer: its numbers, and its attributes by name.
- */
+/** Returns the values that expressions can read: an offer's fields and named attributes. */
 export function offerAttributes(offer: ClusterOffer): Attributes {
   const attributes: Record<string, string | number> = {}
   for (const { name, value } of offer.attributes) attributes[name] = value
@@ -245,7 +248,7 @@ export function offerAttributes(offer: ClusterOffer): Attributes {
   }
 }
 
-/** The site's price list; of an older site one row, in which graphics processors cost nothing. */
+/** Returns the site's price list. For an older site this is a single row in which GPUs are free. */
 export function pricesOf(offer: ClusterOffer): PriceList {
   const { rate_task: task, rate_core_hour: core_hour, rate_gib_hour: gib_hour } = offer
   return offer.prices
@@ -268,25 +271,25 @@ export function pricesOf(offer: ClusterOffer): PriceList {
 export interface AskedPrice {
   readonly row: PriceRow
   readonly rates: Rates
-  /** On the rates. */
+  /** The factor that applies to the rates. */
   readonly factorPermille: number
 }
 
-/** [PRICE-6] What a site asks now for such a task, as far as its offer tells. */
+/** [PRICE-6] Returns a site's current price for such a task, according to its offer. */
 export function askedPrice(offer: ClusterOffer, task: PricedTask, nowMs: number): AskedPrice {
   const prices = pricesOf(offer)
   const row = rowFor(prices, task, nowMs)
-  const most = row.factor_permille_max
-  const isPlain = most === rowFor(prices, smallTask, nowMs).factor_permille_max
+  const max = row.factor_permille_max
+  const isPlain = max === rowFor(prices, smallTask, nowMs).factor_permille_max
   const load = { coresTotal: offer.cores_total, coresFree: offer.cores_free }
-  // The offer names the factor of the row for small tasks.
-  const factorPermille = isPlain ? offer.factor_permille : loadFactorOf(most, load)
+  // The factor in the offer belongs to the row for small tasks.
+  const factorPermille = isPlain ? offer.factor_permille : loadFactorOf(max, load)
   return { row, rates: ratesFor(row, task), factorPermille }
 }
 
 /**
- * The same as values for expressions, in microcredits. `ownPermille`: the part that a site asks of
- * its own people [ALLOW-4].
+ * Returns the current prices as attributes for expressions, in microcredits. `ownPermille` is the
+ * share that a site charges its own users [ALLOW-4].
  */
 export function askedAttributes(
   offer: ClusterOffer,
@@ -296,11 +299,11 @@ export function askedAttributes(
 ): Attributes {
   const { row, factorPermille } = askedPrice(offer, task, nowMs)
   const factor = BigInt(offer.site === task.home ? ownPermille : factorPermille)
-  const asked = (rate: Microcredits): number => Number(mulDivDown(rate, factor, 1_000n))
+  const scaled = (rate: Microcredits): number => Number(mulDivDown(rate, factor, 1_000n))
   return {
-    price_task: asked(row.task),
-    price_core_hour: asked(row.core_hour),
-    price_gib_hour: asked(row.gib_hour),
-    price_gpu_hour: asked(row.gpu_hour),
+    price_task: scaled(row.task),
+    price_core_hour: scaled(row.core_hour),
+    price_gib_hour: scaled(row.gib_hour),
+    price_gpu_hour: scaled(row.gpu_hour),
   }
 }

@@ -1,8 +1,8 @@
-// Combines bids into plans for a whole job: which sites take how many of its tasks, by when all are
-// done, and what that costs at the most. Leaves out the plans that another one beats.
+// Combines bids into plans for an entire job: how many tasks each site runs, when all are finished,
+// and the maximum cost. Dominated plans can be filtered out.
 //
-// A site ends as many tasks at once as it has slots, and each takes its whole walltime at the
-// site's speed. A site without a free slot begins after the wait that it states.
+// The model: a site runs as many tasks concurrently as it has slots, and each task uses its full
+// walltime at the site's speed. A site without a free slot starts after its stated queue wait.
 
 import { compareBytes, type SiteName } from '../../base/ids.ts'
 import { microcredits, type Microcredits } from '../../base/units.ts'
@@ -11,18 +11,18 @@ import type { Policy } from '../jobs/job.ts'
 import type { RankedBid } from './award.ts'
 
 export interface PlanBid extends Omit<RankedBid, 'note'> {
-  /** The site has no task of others after that, counted from now; absent: it always may. */
+  /** Time from now by which guest tasks must finish at the site; absent if unlimited. */
   readonly untilSeconds?: number | undefined
 }
 
 export interface PlanConstraint {
   readonly tasks: number
   readonly budget: Microcredits
-  /** 1 to 3. */
+  /** Maximum number of sites, from 1 to 3. */
   readonly sitesMax: number
-  /** How many tasks may run at once; 0: no limit. */
+  /** Maximum number of concurrent tasks; 0 means unlimited. */
   readonly tasksAtOnce?: number
-  /** No task may end later, counted from now; absent: there is no deadline. */
+  /** Time from now by which all tasks must finish; absent if there is no deadline. */
   readonly deadlineSeconds?: number
 }
 
@@ -32,21 +32,21 @@ export interface Share {
 }
 
 export interface Plan {
-  /** By name. */
+  /** Sorted by site name. */
   readonly shares: readonly Share[]
-  /** When the first task starts at the latest, counted from now. */
+  /** Latest start of the first task, in seconds from now. */
   readonly startSeconds: number
-  /** When the last task has ended. */
+  /** Time until the last task finishes. */
   readonly doneSeconds: number
-  /** The most that all tasks can cost. */
+  /** Maximum cost of all tasks. */
   readonly cost: Microcredits
-  /** The value of the job's own `rank` expression at the site where it is least. */
+  /** The lowest value of the job's `rank` expression among the plan's sites. */
   readonly rank: bigint
 }
 
 export const planSitesMax = sitesAtOnceMax
 
-/** What one site can do for the job. */
+/** The capacity and price of one site for the job. */
 interface Worker {
   readonly host: SiteName
   readonly waitSeconds: number
@@ -59,11 +59,11 @@ interface Worker {
 }
 
 /**
- * [QUOTE-2] The soonest plan of each set of bidders, and with a deadline the cheapest one that is
- * in time; the cheapest first. Plans that others beat are among them.
+ * [QUOTE-2] Returns the fastest plan for each set of bidders and, given a deadline, the cheapest
+ * plan that meets it. The result is sorted by cost and includes dominated plans.
  */
 export function plansFor(bids: readonly PlanBid[], constraint: PlanConstraint): Plan[] {
-  // The cheapest first: so every set of them is in that order, too.
+  // Sort by price, so that every subset is sorted too.
   const workers = bids
     .map(workerOf)
     .filter(({ lanes, tasksMax }) => lanes > 0 && tasksMax > 0)
@@ -83,26 +83,26 @@ export function plansFor(bids: readonly PlanBid[], constraint: PlanConstraint): 
         ? soonest
         : planBy(set, constraint, constraint.deadlineSeconds)!
     const cheapest = budget < soonest.cost ? soonestPlan(set, { ...constraint, budget })! : soonest
-    // Where a site of the set gets nothing, the smaller set has the same plan.
+    // If a site of the set gets no tasks, the smaller set yields the same plan.
     plans.push(...new Set([soonest, cheapest].filter(({ shares }) => shares.length === set.length)))
   }
   return plans.sort(comparePlans)
 }
 
-/** [QUOTE-3] Whether `other` is as good in price, time and number of sites, and better in one. */
+/** [QUOTE-3] Checks whether `other` is no worse in cost, time and site count, and better in one. */
 export function isBeaten(plan: Plan, other: Plan): boolean {
   const [more, later, wider] = differences(plan, other)
   return more >= 0 && later >= 0 && wider >= 0 && more + later + wider > 0
 }
 
-/** [QUOTE-3] The plans that no other one beats, and of equal ones the first. */
+/** [QUOTE-3] Returns the plans that are not dominated, keeping the first of equivalent ones. */
 export function unbeaten(plans: readonly Plan[]): Plan[] {
   return plans.filter(
     (plan, at) =>
       !plans.some(
-        (other, place) =>
+        (other, otherIndex) =>
           isBeaten(plan, other) ||
-          (place < at && !differences(plan, other).some((one) => one !== 0)),
+          (otherIndex < at && !differences(plan, other).some((one) => one !== 0)),
       ),
   )
 }
@@ -110,8 +110,8 @@ export function unbeaten(plans: readonly Plan[]): Plan[] {
 const shownMax = 6
 
 /**
- * [QUOTE-3] All plans in an order to show them: first at most six that no other one beats, with the
- * cheapest and the soonest among them, and `best`, whose place is told.
+ * [QUOTE-3] Orders all plans for display. At most six come first: `best`, whose index is returned,
+ * and undominated plans, including the cheapest and the fastest.
  */
 export function plansToShow(
   all: readonly Plan[],
@@ -129,8 +129,8 @@ export function plansToShow(
 }
 
 /**
- * The plan with the sites that would get tasks if nobody chose a plan; where there is none, the
- * best one by the policy.
+ * Returns the plan with the sites that a regular award would select or, if there is none, the best
+ * plan under the policy.
  */
 export function planOfAward(
   policy: Policy,
@@ -145,7 +145,7 @@ export function planOfAward(
   return plans.find(({ shares }) => names(shares) === names(awarded)) ?? bestPlan(policy, plans)
 }
 
-/** The plan that the job's policy takes. */
+/** Returns the best plan under the job's policy. */
 export function bestPlan(policy: Policy, plans: readonly Plan[]): Plan | undefined {
   const score = ({ cost, doneSeconds }: Plan): bigint =>
     policy === 'cheapest'
@@ -159,34 +159,34 @@ export function bestPlan(policy: Policy, plans: readonly Plan[]): Plan | undefin
   )[0]
 }
 
-/** A site of a plan while its tasks are placed. */
+/** A site of a plan, while its tasks are being placed. */
 export interface PlannedSite {
   readonly taskCap: Microcredits
-  /** Its tasks by the plan, and those that it has got. */
+  /** Number of tasks planned for the site, and number placed so far. */
   readonly planned: number
   readonly given: number
 }
 
 /**
- * [QUOTE-6] How many more tasks a site may get, so that all cost no more than by the plan. A site
- * may take over tasks of dearer ones, but not of cheaper ones.
+ * [QUOTE-6] Returns how many more tasks a site may get without exceeding the plan's cost. A site
+ * may take over tasks from more expensive sites, but not from cheaper ones.
  */
 export function roomInPlan(
   sites: readonly PlannedSite[],
   { taskCap: cap }: Pick<PlannedSite, 'taskCap'>,
 ): number {
-  const leftFrom = (least: Microcredits): number =>
+  const leftFrom = (min: Microcredits): number =>
     sites.reduce(
-      (sum, { taskCap, planned, given }) => (taskCap < least ? sum : sum + planned - given),
+      (sum, { taskCap, planned, given }) => (taskCap < min ? sum : sum + planned - given),
       0,
     )
-  const rooms = sites
+  const capacities = sites
     .filter(({ taskCap }) => taskCap <= cap)
     .map(({ taskCap }) => leftFrom(taskCap))
-  return Math.max(0, Math.min(...rooms))
+  return Math.max(0, Math.min(...capacities))
 }
 
-/** The cheapest first, then the soonest, then that with the fewest sites, then by their names. */
+/** Sorts by cost, then completion time, then number of sites, then site names. */
 function comparePlans(left: Plan, right: Plan): number {
   const [more, later, wider] = differences(left, right)
   const names = ({ shares }: Plan): string => shares.map(({ host }) => host).join(' ')
@@ -226,15 +226,15 @@ function workerOf({
   }
 }
 
-function* setsOf(workers: readonly Worker[], most: number): Generator<Worker[]> {
+function* setsOf(workers: readonly Worker[], max: number): Generator<Worker[]> {
   for (const [at, first] of workers.entries()) {
     yield [first]
-    if (most < 2) continue
-    for (const rest of setsOf(workers.slice(at + 1), most - 1)) yield [first, ...rest]
+    if (max < 2) continue
+    for (const rest of setsOf(workers.slice(at + 1), max - 1)) yield [first, ...rest]
   }
 }
 
-/** Where the job limits how many tasks run at once, the fastest sites run them. */
+/** Applies the job's concurrency limit, giving slots to the fastest sites first. */
 function withinLimit(set: readonly Worker[], tasksAtOnce: number): Worker[] {
   if (tasksAtOnce === 0) return [...set]
   let left = tasksAtOnce
@@ -250,7 +250,7 @@ function withinLimit(set: readonly Worker[], tasksAtOnce: number): Worker[] {
   return set.map((worker) => ({ ...worker, lanes: given.get(worker)! }))
 }
 
-/** The soonest plan of the set within the budget and the deadline, if there is any. */
+/** Returns the fastest plan for the set within the budget and the deadline, if any. */
 function soonestPlan(set: readonly Worker[], constraint: PlanConstraint): Plan | undefined {
   const alone = set.map((one) =>
     one.lanes === 0
@@ -259,7 +259,7 @@ function soonestPlan(set: readonly Worker[], constraint: PlanConstraint): Plan |
   )
   let [tooEarly, inTime] = [0, constraint.deadlineSeconds ?? Math.max(...alone)]
   if (!canEndBy(set, constraint, inTime)) return undefined
-  // More time never makes a set dearer: its cheapest sites can take more of the tasks.
+  // More time never increases the cost, because the cheapest sites can run more tasks.
   while (inTime - tooEarly > 1) {
     const middle = tooEarly + Math.floor((inTime - tooEarly) / 2)
     if (canEndBy(set, constraint, middle)) inTime = middle
@@ -268,19 +268,19 @@ function soonestPlan(set: readonly Worker[], constraint: PlanConstraint): Plan |
   return planBy(set, constraint, inTime)
 }
 
-/** How many tasks a site can end by then. */
+/** Returns how many tasks a site can finish within the given time. */
 function tasksBy(worker: Worker, seconds: number): number {
   const { waitSeconds, taskSeconds, lanes, tasksMax, untilSeconds } = worker
   const left = Math.min(seconds, untilSeconds) - waitSeconds
   return lanes === 0 ? 0 : Math.min(tasksMax, lanes * Math.max(0, Math.floor(left / taskSeconds)))
 }
 
-/** How many tasks the site of a bid can take at all. */
+/** Returns the total number of tasks that a bidder can run. */
 export function tasksAtMost(bid: PlanBid): number {
   return tasksBy(workerOf(bid), Infinity)
 }
 
-/** Whether `planBy` has a plan. */
+/** Checks whether `planBy` would find a plan. */
 function canEndBy(
   set: readonly Worker[],
   { tasks, budget }: PlanConstraint,
@@ -296,9 +296,9 @@ function canEndBy(
 }
 
 /**
- * The cheapest way to end all tasks by then; undefined: the set cannot, or not for the budget.
+ * Returns the cheapest plan that finishes in time within the budget, or undefined if there is none.
  *
- * @param set the cheapest first
+ * @param set sorted by price
  */
 function planBy(
   set: readonly Worker[],

@@ -1,4 +1,4 @@
-// Holds what a bid asks against the ceilings that a job's owner has set for it.
+// Compares the prices of a bid with the maximum prices that a job's owner has set.
 
 import {
   clampMicrocredits,
@@ -14,16 +14,16 @@ import { coresAndGpus, type PricedTask, type PriceRow } from './prices.ts'
 export type Category = keyof Ceilings
 export type Asked = { readonly [category in Category]-?: Microcredits }
 
-const words: Readonly<Record<Category, string>> = {
-  task: 'a task',
-  core_hour: 'a core-hour',
-  gib_hour: 'a GiB-hour',
-  gpu_hour: 'a GPU-hour',
+const unitTexts: Readonly<Record<Category, string>> = {
+  task: 'per task',
+  core_hour: 'per core-hour',
+  gib_hour: 'per GiB-hour',
+  gpu_hour: 'per GPU-hour',
 }
 
 /**
- * [AWARD-7] What a bid asks, rate times factor. Its GPU-hour is the part of its core-hour above
- * that of the same row of the price list without graphics processors.
+ * [AWARD-7] Returns a bid's prices: rate times factor. The GPU-hour price is derived from the
+ * excess of the bid's core-hour rate over that of the same price list row without GPUs.
  */
 export function askedBy(
   rates: Rates,
@@ -34,21 +34,21 @@ export function askedBy(
   const { core_hour, gpu_hour } = row
     ? coresAndGpus(rates.core_hour, row, task)
     : { core_hour: rates.core_hour, gpu_hour: zeroMicrocredits }
-  const asked = (rate: Microcredits): Microcredits =>
+  const scaled = (rate: Microcredits): Microcredits =>
     clampMicrocredits(mulDivUp(rate, BigInt(factorPermille), 1_000n))
   return {
-    task: asked(rates.task),
-    core_hour: asked(core_hour),
-    gib_hour: asked(rates.gib_hour),
-    gpu_hour: asked(gpu_hour),
+    task: scaled(rates.task),
+    core_hour: scaled(core_hour),
+    gib_hour: scaled(rates.gib_hour),
+    gpu_hour: scaled(gpu_hour),
   }
 }
 
-/** [AWARD-7] `asks 2.40 a core-hour`, of the first that is above its ceiling. */
-export function tooExpensive(atMost: Ceilings, asked: Asked): string | undefined {
-  const above = (Object.keys(words) as Category[]).find(
-    (category) => asked[category] > (atMost[category] ?? asked[category]),
+/** [AWARD-7] Describes the first price above its limit, as in `charges 2.40 per core-hour`. */
+export function tooExpensive(atMost: Ceilings, prices: Asked): string | undefined {
+  const above = (Object.keys(unitTexts) as Category[]).find(
+    (category) => prices[category] > (atMost[category] ?? prices[category]),
   )
   if (above === undefined) return undefined
-  return `asks ${formatCredits(asked[above]).replace(' cr', '')} ${words[above]}`
+  return `charges ${formatCredits(prices[above]).replace(' cr', '')} ${unitTexts[above]}`
 }

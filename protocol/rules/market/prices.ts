@@ -1,9 +1,8 @@
-// Finds what a task costs by a site's price list: the first row that matches the home, the moment,
-// the graphics processors and the size of the task. The host bids by it, and homes look their jobs
-// up in the list that an offer has.
+// Looks up a task's price in a site's price list: the first row that matches the home, the time,
+// the GPUs and the task size. The host uses the list to bid, and homes read it from the offer.
 //
-// A contract is for tasks of one size, so the price of its graphics processors is put on its cores:
-// the ledger's statements know tasks, core-hours and GiB-hours only.
+// All tasks of a contract have the same size, so the price of their GPUs is folded into the
+// core-hour rate: ledger statements account only for tasks, core-hours and GiB-hours.
 
 import type { SiteName } from '../../base/ids.ts'
 import {
@@ -31,27 +30,27 @@ import type { Rates } from '../ledger/tariff.ts'
 import { guestMarginMs } from './guests.ts'
 
 export const priceLimits = {
-  /** Without the last one, which counts for all else. */
+  /** Excluding the final default row. */
   rows: 16,
   hoursPerRow: 8,
   homesPerRow: 16,
-  /** What the list may take in an offer. */
+  /** Maximum size of the list in an offer. */
   bytes: 4_096,
 } as const
 
 export const priceNamePattern = /^[a-z][a-z0-9-]{0,31}$/
-/** The last row of each list: the prices of `[tariff]`. */
+/** Name of the last row of every list, which has the prices of `[tariff]`. */
 export const otherwiseName = 'default'
 
 const size = (): ReturnType<typeof integer> => integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
 
 export const rowShape = openRecord({
   name: text({ bytesMax: 32 }),
-  /** As in the config, such as `mon-fri 18:00-08:00`; absent: always. */
+  /** Hours as in the configuration, such as `mon-fri 18:00-08:00`. Default: always. */
   hours: optional(list(text({ bytesMax: 64 }), { max: priceLimits.hoursPerRow })),
-  /** Absent: for all sites. */
+  /** The homes to which the row applies. Default: all sites. */
   homes: optional(list(siteName(), { max: priceLimits.homesPerRow })),
-  /** 1: only for tasks with graphics processors, 0: only for others. */
+  /** 1: only for tasks with GPUs; 0: only for tasks without. */
   gpus: optional(integer({ min: 0, max: 1 })),
   memory_mib_min: optional(size()),
   memory_mib_max: optional(size()),
@@ -59,8 +58,8 @@ export const rowShape = openRecord({
   cores_max: optional(size()),
   walltime_seconds_max: optional(size()),
   /**
-   * [PRICE-7] Only for tasks whose whole walltime lies in the hours. In an offer, `seconds_max` is
-   * the row's own limit, and `walltime_seconds_max` is for released homes.
+   * [PRICE-7] The row applies only if the task's full walltime is within its hours. In an offer,
+   * `seconds_max` is the configured limit, and `walltime_seconds_max` is for released homes.
    */
   whole_walltime: optional(openRecord({ seconds_max: optional(size()) })),
   task: amount(),
@@ -71,28 +70,28 @@ export const rowShape = openRecord({
 })
 
 const offset = (): ReturnType<typeof integer> => integer({ min: -900, max: 900 })
-/** In an offer: a year of daylight saving. */
+/** An offer includes one year of daylight saving changes. */
 const offsetChangesOffered = 2
 
 export const priceListShape = openRecord({
-  /** The offset of all hours, east of Greenwich, until the first of `offset_changes`. */
+  /** Offset east of UTC for all hours, until the first of `offset_changes`. */
   offset_minutes: offset(),
-  /** [PRICE-8] In order of time; absent: the offset is fixed. */
+  /** [PRICE-8] In chronological order; absent if the offset is fixed. */
   offset_changes: optional(
     list(openRecord({ at_ms: size(), offset_minutes: offset() }), { max: 8 }),
   ),
   /** Such as `Europe/Berlin`, for display only. */
   time_zone: optional(text({ bytesMax: 64 })),
-  /** The first that matches counts; the last one counts for all else. */
+  /** The first matching row applies; the last row is the default. */
   rows: list(rowShape, { min: 1, max: priceLimits.rows + 1 }),
 })
 
 export type PriceRow = Shaped<typeof rowShape>
 export type PriceList = Shaped<typeof priceListShape>
 
-/** A row as its own site has it. */
+/** A row with its host-only settings. */
 export interface HostPriceRow extends PriceRow {
-  /** The queue of the local scheduler that tasks at this price run in; absent: the usual ones. */
+  /** The local scheduler queue for tasks at this price; absent for the default queues. */
   readonly queue?: string
 }
 
@@ -100,9 +99,9 @@ export interface HostPrices extends PriceList {
   readonly rows: readonly HostPriceRow[]
 }
 
-/** What a price depends on: whose job it is, and the size of one of its tasks. */
+/** The inputs of a price lookup: the job's home and the size of one task. */
 export interface PricedTask {
-  /** '': a site that no row names. */
+  /** '' represents a site that no row lists. */
   readonly home: SiteName | ''
   readonly cores: number
   readonly memoryMib: number
@@ -110,7 +109,7 @@ export interface PricedTask {
   readonly gpus: number
 }
 
-/** As a job asks for it. */
+/** Extracts the inputs of a price lookup from a job. */
 export function pricedTask(home: SiteName, job: Asking & { readonly walltime_seconds: number }) {
   const { cores, memory_mib: memoryMib, walltime_seconds: walltimeSeconds, gpus = 0 } = job
   return { home, cores, memoryMib, walltimeSeconds, gpus } satisfies PricedTask
@@ -118,7 +117,7 @@ export function pricedTask(home: SiteName, job: Asking & { readonly walltime_sec
 
 type Processors = Pick<PricedTask, 'cores' | 'gpus'>
 
-/** What the plain prices of an offer are for. */
+/** The task to which the flat rates of an offer refer. */
 export const smallTask: PricedTask = {
   home: '',
   cores: 1,
@@ -135,7 +134,7 @@ export function zoneOf(list: Omit<PriceList, 'rows'>): Zone {
   return { offsetMinutes: list.offset_minutes, offsetChanges: list.offset_changes }
 }
 
-/** The row by which such a task is paid for when it is bid for at `nowMs`. */
+/** Returns the row that applies to a bid for such a task at `nowMs`. */
 export function rowFor<Row extends PriceRow>(
   list: Rows<Row>,
   task: PricedTask,
@@ -148,28 +147,28 @@ export function rowFor<Row extends PriceRow>(
   )!
 }
 
-/** The rows that can apply to such a task at some time of the week; at least one. */
+/** Returns the rows that can apply to such a task at some time of the week; at least one. */
 export function rowsAtAnyTime(list: PriceList, task: PricedTask): readonly PriceRow[] {
-  // The night in which daylight saving ends is longer.
+  // The night in which daylight saving ends is an hour longer.
   const extraMs = list.offset_changes ? hourMs : 0
   const isEverInHours = ({ hours, neededMs }: RowTimes): boolean =>
     hours === undefined || neededMs <= longestOpenMs(hours) + extraMs
-  const fitting = list.rows.filter(
+  const matching = list.rows.filter(
     (row, at) =>
       at === list.rows.length - 1 ||
       (fits(row, task) && (!row.whole_walltime || isEverInHours(timesOf(row, task)))),
   )
-  const always = fitting.findIndex(({ hours }) => hours === undefined)
-  return always < 0 ? fitting : fitting.slice(0, always + 1)
+  const always = matching.findIndex(({ hours }) => hours === undefined)
+  return always < 0 ? matching : matching.slice(0, always + 1)
 }
 
-/** Whether the row of this name is there and its hours are now. */
+/** Checks whether the named row exists and is currently within its hours. */
 export function isRowOpen(list: PriceList, name: string, nowMs: number): boolean {
   const row = list.rows.find((one) => one.name === name)
   return row !== undefined && applies({ hours: hoursOf(row), neededMs: 0 }, nowMs, zoneOf(list))
 }
 
-/** Whether the row is for this home and size of task, at whatever time. */
+/** Checks whether the row matches the home and task size, ignoring its hours. */
 export function fits(row: PriceRow, task: PricedTask): boolean {
   const { homes, gpus } = row
   if (homes && !(homes as readonly string[]).includes(task.home)) return false
@@ -183,7 +182,7 @@ export function fits(row: PriceRow, task: PricedTask): boolean {
   )
 }
 
-/** Undefined: always. Hours of a later version that cannot be read here are never. */
+/** Parses a row's hours; undefined means always. Hours in an unknown newer syntax never match. */
 function hoursOf({ hours }: PriceRow): readonly Span[] | undefined {
   return hours?.flatMap((one) => {
     const read = parseHours(one)
@@ -193,7 +192,7 @@ function hoursOf({ hours }: PriceRow): readonly Span[] | undefined {
 
 interface RowTimes {
   readonly hours: readonly Span[] | undefined
-  /** For how long the hours must stay open after the start of the task. */
+  /** How long the hours must remain open after the task starts. */
   readonly neededMs: number
 }
 
@@ -208,7 +207,7 @@ function applies({ hours, neededMs }: RowTimes, nowMs: number, zone: Zone): bool
   return neededMs === 0 || nowMs + neededMs < (closesAt(hours, nowMs, zone) ?? Infinity)
 }
 
-/** The next time after `nowMs` at which a row may begin or cease to apply. */
+/** Returns the next time after `nowMs` at which a row may start or stop applying. */
 function nextChange({ hours = [], neededMs }: RowTimes, nowMs: number, zone: Zone): number {
   const opens = opensAt(hours, nowMs, zone)
   if (opens > nowMs) return opens
@@ -216,7 +215,7 @@ function nextChange({ hours = [], neededMs }: RowTimes, nowMs: number, zone: Zon
   return closes - neededMs > nowMs ? closes - neededMs : closes
 }
 
-/** The rates of a contract for such tasks; `core_hour` includes their graphics processors. */
+/** Returns the contract rates for such tasks; `core_hour` includes their GPUs. */
 export function ratesFor(row: PriceRow, { cores, gpus }: Processors): Rates {
   const ofGpus = mulDivUp(row.gpu_hour, BigInt(gpus), BigInt(cores))
   return {
@@ -227,8 +226,8 @@ export function ratesFor(row: PriceRow, { cores, gpus }: Processors): Rates {
 }
 
 /**
- * Which part of a contract's `core_hour` is for its cores and which for its graphics processors,
- * each for an hour of one. `row` is the one that the task has in the list.
+ * Splits a contract's `core_hour` into a price per core-hour and a price per GPU-hour. `row` is the
+ * price list row of the task.
  */
 export function coresAndGpus(
   core_hour: Microcredits,
@@ -236,26 +235,27 @@ export function coresAndGpus(
   { cores, gpus }: Processors,
 ): { readonly core_hour: Microcredits; readonly gpu_hour: Microcredits } {
   if (gpus === 0 || core_hour <= row.core_hour) return { core_hour, gpu_hour: 0n as Microcredits }
-  // Rounding to a microcredit of a core-hour makes no dearer graphics processor.
+  // Rounding the core-hour rate up to a microcredit must not inflate the GPU price.
   if (core_hour === ratesFor(row, { cores, gpus }).core_hour) return row
   const more = mulDivDown(core_hour - row.core_hour, BigInt(cores), BigInt(gpus))
   return { core_hour: row.core_hour, gpu_hour: clampMicrocredits(more) }
 }
 
 /**
- * When other rates begin to count for such a task; undefined: never, as far as the list says. Rows
- * change only where hours begin or end, so no other moments are looked at.
+ * Returns when the rates for such a task next change, or undefined if they never do. Rows change
+ * only where hours start or end, so only those times are checked.
  */
 export function priceEnds(list: PriceList, task: PricedTask, nowMs: number): number | undefined {
   const zone = zoneOf(list)
-  const fitting = list.rows
+  const matching = list.rows
     .filter((row, at) => at === list.rows.length - 1 || fits(row, task))
     .map((row) => ({ row, ...timesOf(row, task) }))
-  const last = fitting.pop()!.row
-  const rowAt = (at: number): PriceRow => fitting.find((one) => applies(one, at, zone))?.row ?? last
+  const last = matching.pop()!.row
+  const rowAt = (at: number): PriceRow =>
+    matching.find((one) => applies(one, at, zone))?.row ?? last
   const before = rowAt(nowMs)
   for (let at = nowMs; ;) {
-    const next = Math.min(...fitting.map((one) => nextChange(one, at, zone)))
+    const next = Math.min(...matching.map((one) => nextChange(one, at, zone)))
     if (next > nowMs + weekMs) return undefined
     if (!areSame(before, rowAt(next), task)) return next
     at = next
@@ -267,8 +267,8 @@ const weekMs = 7 * 24 * hourMs
 const walltimeStepMs = 300_000
 
 /**
- * [PRICE-7] [PRICE-8] The list as an offer has it, and until when that is right. Released homes
- * read only `offset_minutes` and `walltime_seconds_max`, so both say what is true now.
+ * [PRICE-7] [PRICE-8] Returns the list to publish in an offer, and how long it is valid. Released
+ * homes read only `offset_minutes` and `walltime_seconds_max`, so both have their current values.
  */
 export function offeredList(
   list: PriceList,
@@ -305,7 +305,7 @@ export function offeredList(
   }
 }
 
-/** Restores the rows' own walltime limits in the list of an offer. */
+/** Restores the configured walltime limits of the rows in an offer's list. */
 export function listOfOffer(list: PriceList): PriceList {
   if (!list.rows.some((row) => row.whole_walltime)) return list
   const rows = list.rows.map((row): PriceRow => {
@@ -327,12 +327,12 @@ function areSame(one: PriceRow, other: PriceRow, task: PricedTask): boolean {
   )
 }
 
-/** Prices rise in proportion to the load, from 1000 when idle to `most` when full. */
+/** Returns the load factor, which rises linearly from 1000 when idle to `max` when full. */
 export function loadFactorOf(
-  most: number,
+  max: number,
   { coresTotal, coresFree }: { readonly coresTotal: number; readonly coresFree: number },
 ): number {
   if (coresTotal <= 0) return 1_000
   const used = Math.min(coresTotal, Math.max(0, coresTotal - coresFree))
-  return 1_000 + Math.floor(((most - 1_000) * used) / coresTotal)
+  return 1_000 + Math.floor(((max - 1_000) * used) / coresTotal)
 }

@@ -1,7 +1,7 @@
-// Estimates when a new task would start at the latest, by the walltimes of everything that runs and
-// waits at a host. Every waiting task gets its place in turn, and delays none before it
-// (conservative backfill: Mu'alem and Feitelson, "Utilization, predictability, workloads, and user
-// runtime estimates in scheduling the IBM SP2 with backfilling", 2001).
+// Estimates the latest start of a new task from the walltimes of all running and queued tasks at a
+// host. Each queued task gets a reservation in turn, without delaying earlier ones (conservative
+// backfill: Mu'alem and Feitelson, "Utilization, predictability, workloads, and user runtime
+// estimates in scheduling the IBM SP2 with backfilling", 2001).
 
 export interface TaskNeed {
   readonly cores: number
@@ -9,7 +9,7 @@ export interface TaskNeed {
 }
 
 export interface HostQueue {
-  /** What is free now. */
+  /** Currently free resources. */
   readonly free: TaskNeed
   readonly running: readonly (TaskNeed & { readonly secondsLeft: number })[]
   /** In order of arrival; `count` tasks each. */
@@ -20,14 +20,14 @@ export interface HostQueue {
   readonly coresTotal: number
 }
 
-/** What is free from `at` seconds on, until the next step. */
+/** The free resources from `at` seconds until the next step. */
 interface Step {
   readonly at: number
   cores: number
   memoryMib: number
 }
 
-/** So many waiting tasks get a place of their own. Further ones only count as work. */
+/** Number of queued tasks that get individual reservations. The rest count as aggregate work. */
 const placedMax = 500
 const secondsMax = 10 ** 9
 
@@ -39,13 +39,13 @@ export function secondsUntilStart(
   let [placed, workLeft] = [0, 0]
   for (const { count, walltimeSeconds, ...need } of queue.waiting) {
     const each = Math.min(count, placedMax - placed)
-    for (let one = 0; one < each; one++) place(steps, need, walltimeSeconds)
+    for (let one = 0; one < each; one++) reserve(steps, need, walltimeSeconds)
     placed += each
     workLeft += (count - each) * need.cores * walltimeSeconds
   }
   const rest = Math.ceil(workLeft / Math.max(1, queue.coresTotal))
   const at = steps[firstFit(steps, task, task.walltimeSeconds)]?.at
-  // Nobody knows when others' tasks on this cluster end.
+  // Fallback estimate: the end times of other users' jobs on this cluster are unknown.
   const late = (steps.at(-1)?.at ?? 0) + task.walltimeSeconds
   return Math.min(secondsMax, rest + (at ?? late))
 }
@@ -61,7 +61,9 @@ function stepsOf({ free, running }: HostQueue): Step[] {
   return steps
 }
 
-/** The first step with room for so long; the number of steps if there is none. */
+/**
+ * Returns the first step with capacity for the duration, or the number of steps if there is none.
+ */
 function firstFit(steps: readonly Step[], need: TaskNeed, seconds: number): number {
   for (let first = 0; first < steps.length; first++) {
     if (!fits(steps[first]!, need)) continue
@@ -74,11 +76,11 @@ function firstFit(steps: readonly Step[], need: TaskNeed, seconds: number): numb
   return steps.length
 }
 
-function place(steps: Step[], need: TaskNeed, seconds: number): void {
+function reserve(steps: Step[], need: TaskNeed, seconds: number): void {
   const first = firstFit(steps, need, seconds)
-  const begins = steps[first]
-  if (!begins) return
-  const end = begins.at + seconds
+  const start = steps[first]
+  if (!start) return
+  const end = start.at + seconds
   let last = first
   while (last < steps.length && steps[last]!.at < end) last++
   if (steps[last]?.at !== end) steps.splice(last, 0, { ...steps[last - 1]!, at: end })

@@ -1,5 +1,4 @@
-// Names a quote by what was asked for, so that the same command finds it again when a plan is
-// taken.
+// Derives a quote's key from the request, so that the same command finds it when selecting a plan.
 
 import { sha256Hex } from '../../base/crypto.ts'
 import { encode } from '../../base/encoding.ts'
@@ -9,8 +8,8 @@ import type { Constraints } from '../jobs/constraints.ts'
 import type { JobDocument } from '../jobs/job.ts'
 
 /**
- * Leaves out what differs between two runs of one command: moments, data, variables. `times` are
- * those of the wishes as they were typed, such as "2h from now", which is another moment each time.
+ * Hashes the request without the parts that vary between runs: timestamps, inputs and variables.
+ * `times` is the time constraints as typed, such as "2h from now", whose absolute value varies.
  */
 export function quoteKey(document: JobDocument, constraints: Constraints, times = ''): Hash {
   const {
@@ -21,7 +20,7 @@ export function quoteKey(document: JobDocument, constraints: Constraints, times 
     begin_ms: _begin,
     after: _after,
     inherits: _inherits,
-    ...asked
+    ...request
   } = document
   const {
     deadline_ms: _deadline,
@@ -30,5 +29,5 @@ export function quoteKey(document: JobDocument, constraints: Constraints, times 
     notify_to: _to,
     ...others
   } = constraints
-  return sha256Hex('gridnode/v1/quote\n', encode(unshape({ ...asked, ...others, times })))
+  return sha256Hex('gridnode/v1/quote\n', encode(unshape({ ...request, ...others, times })))
 }

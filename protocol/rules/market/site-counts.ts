@@ -1,4 +1,4 @@
-// Counts the sites that did not win a round, by reason: `2 sites have too few cores`.
+// Summarizes the sites that did not win a round, by reason: `2 sites have too few cores`.
 
 const phrases: Readonly<Record<string, readonly [one: string, many: string]>> = {
   placement: both('is', 'are', 'excluded by the job'),
@@ -7,7 +7,7 @@ const phrases: Readonly<Record<string, readonly [one: string, many: string]>> = 
   memory: both('has', 'have', 'too little memory'),
   gpus: both('has', 'have', 'too few GPUs'),
   nodes: both('has', 'have', 'too few nodes'),
-  licences: both('has', 'have', 'too few licences'),
+  licences: both('has', 'have', 'too few licenses'),
   ability: both('lacks', 'lack', 'a required feature'),
   walltime: both('allows', 'allow', 'less walltime'),
   requirements: both('does', 'do', 'not meet the requirement'),
@@ -16,26 +16,26 @@ const phrases: Readonly<Record<string, readonly [one: string, many: string]>> = 
   busy: both('is', 'are', 'busy'),
   too_many_bids: both('is', 'are', 'in too many auctions'),
   spool: both('has', 'have', 'no space for the inputs'),
-  draining: both('accepts', 'accept', 'no new work'),
+  draining: both('accepts', 'accept', 'no new tasks'),
   frozen: both('is', 'are', 'frozen'),
   unreachable: both('is', 'are', 'unreachable'),
   scheduler_unknown: both('gets', 'get', 'no response from the scheduler'),
   silent: both('did', 'did', 'not respond'),
   late: both('responded', 'responded', 'too late'),
-  not_shortlisted: both('was', 'were', 'not asked'),
+  not_shortlisted: both('was', 'were', 'not shortlisted'),
   gave_back: both('has', 'have', 'returned tasks of this job'),
   withdrew: both('has', 'have', 'withdrawn a bid'),
   bid: both('has', 'have', 'bid without an award'),
   too_dear: both('is', 'are', 'too expensive'),
   too_late: both('is', 'are', 'too late'),
-  too_many_sites: both('exceeds', 'exceed', '--sites-max'),
+  too_many_sites: both('exceeds', 'exceed', '--max-sites'),
 }
 
 function both(one: string, many: string, rest: string): readonly [string, string] {
   return [`${one} ${rest}`, `${many} ${rest}`]
 }
 
-/** A reason of a newer version is shown as its code. */
+/** Formats the counts. An unknown reason from a newer version is shown as its code. */
 export function siteCountsText(counts: ReadonlyMap<string, number>): string {
   return [...counts]
     .map(([reason, count]) => {

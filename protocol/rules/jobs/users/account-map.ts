@@ -1,6 +1,6 @@
-// Chooses the local account for a job of another site's user. Both sides must consent: the home's
-// `export` rules say whose jobs may go where, the host's `map` rules which account they get. A rule
-// is a line; the first that matches counts, and `*` matches everything:
+// Maps users of other sites to local accounts. Both sides must consent: the home's `export` rules
+// define whose jobs may run at which sites, and the host's `map` rules define their accounts. Each
+// rule is one line. The first match applies, and `*` matches everything:
 //
 //     map      HOME USER PROJECT = ACCOUNT    a name, `{user}` (as at home), `pool` or `none`
 //     export   USER PROJECT = SITE            a name, `*` or `none`
@@ -42,7 +42,7 @@ export interface AccountRules {
 /** Whose tasks may run under the daemon's account without a sandbox. `own`: the site's jobs. */
 export type UnisolatedUse = 'all' | 'own' | 'none'
 
-/** The accounts that the rules name, without those that `{user}` stands for. */
+/** Returns the accounts that the rules name explicitly, excluding `{user}`. */
 export function namedAccounts({ map, pool }: AccountRules): string[] {
   return [
     ...new Set(
@@ -61,7 +61,7 @@ export const accountPattern = /^[a-z_][a-z0-9_.-]{0,31}(@[A-Za-z0-9.-]{1,253})?$
 /** The user's name at the home, optionally with the domain of this site's logins. */
 const sameNamePattern = /^\{user\}(@[A-Za-z0-9.-]{1,253})?$/
 export const userPattern = /^(\*|[A-Za-z0-9._-]{1,64})$/
-/** Some clusters write what a project is charged for after an @: `physics@gpu`. */
+/** Some clusters append the charged resource to a project name: `physics@gpu`. */
 export const projectPattern = /^[A-Za-z0-9._@-]{1,63}$/
 
 export interface BadRule {
@@ -71,10 +71,10 @@ export interface BadRule {
 
 export function parseMapRule(text: string): Outcome<MapRule, BadRule> {
   const form = 'HOME USER PROJECT = ACCOUNT such as "a.example * physics = pool"'
-  const words = wordsOf(text, 3)
-  if (!words) return bad(form, text)
-  const [home = '', user = '', project = '', account = ''] = words
-  if (home !== '*' && !parseSiteName(home)) return bad('the name of a site or *', home)
+  const fields = splitRule(text, 3)
+  if (!fields) return bad(form, text)
+  const [home = '', user = '', project = '', account = ''] = fields
+  if (home !== '*' && !parseSiteName(home)) return bad('a site name or *', home)
   if (!userPattern.test(user)) return bad('a user or *', user)
   if (!isProjects(project)) return bad('a project or *', project)
   const special = account === 'pool' || account === 'none' || sameNamePattern.test(account)
@@ -86,13 +86,13 @@ export function parseMapRule(text: string): Outcome<MapRule, BadRule> {
 }
 
 export function parseExportRule(text: string): Outcome<ExportRule, BadRule> {
-  const words = wordsOf(text, 2)
-  if (!words) return bad('USER PROJECT = SITE such as "ada * = b.example"', text)
-  const [user = '', project = '', site = ''] = words
+  const fields = splitRule(text, 2)
+  if (!fields) return bad('USER PROJECT = SITE such as "ada * = b.example"', text)
+  const [user = '', project = '', site = ''] = fields
   if (!userPattern.test(user)) return bad('a user or *', user)
   if (!isProjects(project)) return bad('a project or *', project)
   const special = site === '*' || site === 'none'
-  if (!special && !parseSiteName(site)) return bad('the name of a site, * or none', site)
+  if (!special && !parseSiteName(site)) return bad('a site name, * or none', site)
   return ok({ user, project, site })
 }
 
@@ -100,18 +100,18 @@ function isProjects(text: string): boolean {
   return text === '*' || projectPattern.test(text)
 }
 
-/** Reads `count` words, `=` and one more word. */
-function wordsOf(text: string, count: number): readonly string[] | undefined {
-  const words = text.trim().split(/\s+/)
-  if (words.length !== count + 2 || words[count] !== '=') return undefined
-  return [...words.slice(0, count), words[count + 1]!]
+/** Splits a rule into `count` fields, `=` and one more field. */
+function splitRule(text: string, count: number): readonly string[] | undefined {
+  const fields = text.trim().split(/\s+/)
+  if (fields.length !== count + 2 || fields[count] !== '=') return undefined
+  return [...fields.slice(0, count), fields[count + 1]!]
 }
 
 function bad(expected: string, got: string): Outcome<never, BadRule> {
   return refuse({ reason: 'bad_rule', detail: `expected ${expected}, got ${JSON.stringify(got)}` })
 }
 
-/** [ACCOUNT-2] Whether the home lets a job of this user go to the site. */
+/** [ACCOUNT-2] Checks whether the home's export rules allow this user's job to run at the site. */
 export function mayGo(
   rules: AccountRules | undefined,
   { user, project }: { readonly user: string; readonly project: string },
@@ -136,8 +136,8 @@ export function matchesProject(pattern: string, project: string): boolean {
 }
 
 /**
- * [ACCOUNT-1] [ACCOUNT-3] The owner's account at this site. `taken` are accounts of the pool that
- * others have, `had` is the one that the owner has already.
+ * [ACCOUNT-1] [ACCOUNT-3] Selects the owner's account at this site. `taken` are the pool accounts
+ * assigned to other owners; `had` is the one already assigned to this owner.
  */
 export function accountFor(
   rules: AccountRules,
@@ -153,15 +153,15 @@ export function accountFor(
       matchesProject(one.project, owner.project),
   )
   const who = `${owner.user} of ${owner.home}` + (owner.project === '' ? '' : `, ${owner.project}`)
-  if (!rule || rule.account === 'none') return no(`${who} has no account here`)
+  if (!rule || rule.account === 'none') return no(`${who} has no account at this site`)
   if (sameNamePattern.test(rule.account)) {
-    const fits = accountPattern.test(owner.user) && owner.user !== 'root'
-    return fits
+    const isValid = accountPattern.test(owner.user) && owner.user !== 'root'
+    return isValid
       ? ok(rule.account.replace('{user}', owner.user))
-      : no(`${owner.user} is no name of an account here`)
+      : no(`${owner.user} is not a valid account name at this site`)
   }
   if (rule.account !== 'pool') return ok(rule.account)
   if (pool.had !== undefined && rules.pool.includes(pool.had)) return ok(pool.had)
   const free = rules.pool.find((account) => !pool.taken.has(account))
-  return free === undefined ? no('all accounts of the pool are in use') : ok(free)
+  return free === undefined ? no('all pool accounts are in use') : ok(free)
 }

@@ -1,5 +1,5 @@
-// What a person or a project may spend in a month, a quarter or a year [ALLOW-1 to ALLOW-7]. The
-// home alone keeps these books; other sites never see them.
+// Defines allowances: the amount that a user or project may spend per month, quarter or year
+// [ALLOW-1 to ALLOW-7]. Only the home accounts for them; other sites never see them.
 
 import type { SiteName } from '../../../base/ids.ts'
 import { monthAfter, monthOf } from '../../../base/months.ts'
@@ -10,16 +10,17 @@ const monthsOf = { month: 1, quarter: 3, year: 12 } as const
 export type Period = keyof typeof monthsOf
 export const longestPeriodMonths = 12
 
-/** What becomes of jobs when an allowance is spent. */
+/** What happens to jobs when an allowance is exhausted. */
 export type Beyond =
-  /** They wait for the next period. */
+  /** Jobs wait for the next period. */
   | 'stop'
-  /** They go behind all others, for `over` more. */
+  /** Jobs run at the lowest priority, up to the additional amount `over`. */
   | 'slow'
-  /** They go on, and people are told. */
+  /** Jobs continue, and users are notified. */
   | 'warn'
 
 export interface Allowance {
+  /** Amount granted per period. */
   readonly gets: Microcredits
   readonly period: Period
   readonly beyond: Beyond
@@ -27,27 +28,27 @@ export interface Allowance {
 }
 
 export interface Project {
-  /** Users, and groups of the machine as `%name`. */
+  /** Members: user names, and Unix groups as `%name`. */
   readonly people: readonly string[]
   readonly allowance?: Allowance
-  /** The most for one person in that time. */
+  /** Limit per member and period. */
   readonly each?: Microcredits
-  /** The authority that gives the project slices of its allowance; absent: this site has it. */
+  /** The authority that grants slices of the project's allowance; absent if it is this site. */
   readonly of?: SiteName
 }
 
 export interface UsersRules {
-  /** The part of this site's prices that its own people pay at home; absent: nothing. */
+  /** Share of this site's prices that local users pay for local jobs; absent if they are free. */
   readonly ownWorkPermille?: number
-  /** For everybody without an entry; absent: no limit. */
+  /** Default for users without an entry; absent means unlimited. */
   readonly everybody?: Allowance
   readonly people: ReadonlyMap<string, Allowance>
   readonly projects: ReadonlyMap<string, Project>
 }
 
-/** Who pays for a job. */
+/** The user or project that pays for a job. */
 export interface Payer {
-  /** The name of a project, or else of a user. */
+  /** The name of the project or user. */
   readonly name: string
   readonly isProject: boolean
   readonly allowance: Allowance
@@ -55,8 +56,8 @@ export interface Payer {
 }
 
 /**
- * [ALLOW-1] One allowance pays: that of the project, if it has a section, else the owner's. What an
- * allocation pays touches none. Undefined: there is no limit.
+ * [ALLOW-1] Selects the allowance that pays for a job: the project's, if it is configured, or else
+ * the owner's. Jobs paid by an allocation use none. Returns undefined if there is no limit.
  */
 export function payerOf(
   rules: UsersRules | undefined,
@@ -80,7 +81,10 @@ export function payerOf(
   return allowance && { name: user, isProject: false, allowance }
 }
 
-/** [SLICE-4] A project of another authority is paid from the allocations of that name. */
+/**
+ * [SLICE-4] Returns the allocation that pays for a job. A project of another authority is paid from
+ * the allocations with its name.
+ */
 export function allocationNamed(
   rules: UsersRules | undefined,
   { project, allocation }: { readonly project?: string; readonly allocation?: string },
@@ -92,7 +96,7 @@ export function allocationNamed(
     : undefined
 }
 
-/** The configured name of the project whose slices pay for the job, if any. */
+/** Returns the configured name of the project whose slices pay for the job, if any. */
 export function slicedProject(
   rules: UsersRules | undefined,
   job: { readonly project?: string; readonly allocation?: string },
@@ -101,7 +105,7 @@ export function slicedProject(
   return named !== undefined && rules?.projects.get(named)?.of !== undefined ? named : undefined
 }
 
-/** The months of the period that `nowMs` is in, by the calendar in UTC. */
+/** Returns the calendar months (UTC) of the period that contains `nowMs`. */
 export function monthsOfPeriod(period: Period, nowMs: number): readonly string[] {
   const now = monthOf(nowMs)
   const length = monthsOf[period]
@@ -110,58 +114,62 @@ export function monthsOfPeriod(period: Period, nowMs: number): readonly string[]
 }
 
 export interface Spending {
-  /** In this period. */
+  /** Amount spent in the current period. */
   readonly spent: Microcredits
-  /** For tasks that hosts have. */
+  /** Amount reserved for placed tasks. */
   readonly held: Microcredits
 }
 
 export type Standing = Spending & {
-  /** What further tasks may cost; undefined: whatever they want. */
+  /** Amount available for further tasks; undefined if unlimited. */
   readonly left: Microcredits | undefined
-  /** The allowance itself is used up, and jobs go behind all others. */
+  /** Whether the base allowance is exhausted, so that jobs run at the lowest priority. */
   readonly isSlow: boolean
 }
 
-/** [ALLOW-2] [ALLOW-6] [ALLOW-7] `own`: of the person who asks, within a project. */
+/**
+ * [ALLOW-2] [ALLOW-6] [ALLOW-7] Computes the remaining allowance. `own` is the requesting user's
+ * spending within a project.
+ */
 export function standingOf(payer: Payer, all: Spending, own: Spending = all): Standing {
   const { gets, beyond, over } = payer.allowance
   const used = all.spent + all.held
-  const most = beyond === 'slow' ? gets + over : gets
-  const left = beyond === 'warn' ? undefined : most - used
-  const mine = payer.each === undefined ? undefined : payer.each - own.spent - own.held
-  const least = left === undefined || (mine !== undefined && mine < left) ? mine : left
+  const max = beyond === 'slow' ? gets + over : gets
+  const left = beyond === 'warn' ? undefined : max - used
+  const memberLeft = payer.each === undefined ? undefined : payer.each - own.spent - own.held
+  const smallest =
+    left === undefined || (memberLeft !== undefined && memberLeft < left) ? memberLeft : left
   return {
     ...all,
-    left: least === undefined ? undefined : microcredits(least > 0n ? least : 0n),
+    left: smallest === undefined ? undefined : microcredits(smallest > 0n ? smallest : 0n),
     isSlow: beyond === 'slow' && used >= gets,
   }
 }
 
-/** What is nearly spent, and how much of it there was. */
+/** A nearly exhausted limit: the amount spent, and the limit (`gets`). */
 export interface NearlySpent {
   readonly spent: Microcredits
   readonly gets: Microcredits
 }
 
 /**
- * [ALLOW-7] From nine tenths on people are told: of the allowance, or else of what a project has
- * for each of them. Undefined: there is more left, or no limit.
+ * [ALLOW-7] Returns the limit of which at least 90% is spent, so that users can be notified: the
+ * allowance, or else the project's per-member limit. Returns undefined if there is none.
  */
 export function nearlySpentOf(
   { allowance: { gets }, each }: Payer,
   all: Spending,
   own: Spending = all,
 ): NearlySpent | undefined {
-  const isNearly = (spent: Microcredits, most: Microcredits): boolean =>
-    most > 0n && spent * 10n >= most * 9n
+  const isNearly = (spent: Microcredits, max: Microcredits): boolean =>
+    max > 0n && spent * 10n >= max * 9n
   if (isNearly(all.spent, gets)) return { spent: all.spent, gets }
   return each !== undefined && isNearly(own.spent, each)
     ? { spent: own.spent, gets: each }
     : undefined
 }
 
-/** Reads `100 cr a month`. */
+/** Parses an allowance such as `100 cr a month`. */
 export function parseGets(text: string): Pick<Allowance, 'gets' | 'period'> | undefined {
   const [, amount = '', period = ''] =
     /^(.*\S)\s+(?:a|per)\s+(month|quarter|year)$/.exec(text.trim().toLowerCase()) ?? []

@@ -10,14 +10,14 @@ export interface CreditValue {
   readonly currency: string
   /** Millionths of the currency's unit, as a decimal string. */
   readonly millionths: string
-  /** Decimals of an amount in this currency. */
+  /** Number of decimal places of this currency. */
   readonly decimals: number
 }
 
-/** What invoices need. It is plain JSON, so the local API returns it as it is. */
+/** Invoice settings. They are plain JSON, so the local API returns them unchanged. */
 export interface InvoiceTerms {
   readonly creditValue?: CreditValue | undefined
-  /** From the end of the month of a charge to its due date. */
+  /** Time from the end of the month of a charge to its due date. */
   readonly paymentTermSeconds: number
   /** Lines of the postal address, by site name. */
   readonly addresses: Readonly<Record<string, readonly string[]>>
@@ -37,8 +37,8 @@ export const defaultTerms: InvoiceTerms = {
 }
 
 /**
- * The first matching rule decides. A rule with `{project}` does not match a job without a project.
- * Undefined: the scheduler's default account applies.
+ * Returns the scheduler account of the first matching rule, or undefined for the scheduler's
+ * default. A rule with `{project}` does not match a job without a project.
  */
 export function schedulerAccountFor(
   rules: readonly MapRule[],

@@ -1,4 +1,4 @@
-// Signs and verifies the header by which a command identifies its user at a shared socket
+// Signs and verifies the header with which a client authenticates its user on a shared socket
 // [NAME-7]. A signature is valid for one method and URL, and for five minutes.
 
 import { fromHex, sign, toHex, verify, type KeyPair } from '../../../base/crypto.ts'
@@ -23,7 +23,7 @@ export function signCaller(user: string, key: KeyPair, { target, nowMs }: Caller
   return `${fields} ${toHex(sign(key, signedText(fields, target)))}`
 }
 
-/** Undefined if the header is malformed, expired, or signed for another request. */
+/** Returns undefined if the header is malformed, expired, or signed for another request. */
 export function readCaller(
   header: string,
   { target, nowMs }: CallerRequest,

@@ -1,15 +1,15 @@
 // Derives user names from logins that include a domain, such as `ada@uni.example` (SSSD) and
-// `UNI\ada` (Winbind). User names travel to other sites, whose released versions accept neither.
+// `UNI\ada` (Winbind). User names are sent to other sites, whose released versions accept neither.
 
 export interface DomainLogin {
   readonly domain: string
-  /** `ada` */
+  /** The name without its domain: `ada`. */
   readonly short: string
   /** `ada.uni.example`, for a login whose short name is ambiguous. */
   readonly long: string
 }
 
-/** Undefined for a login without a domain. */
+/** Returns undefined for a login without a domain. */
 export function domainLogin(login: string): DomainLogin | undefined {
   const { short, domain } =
     (

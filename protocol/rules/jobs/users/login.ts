@@ -1,5 +1,5 @@
-// The note by which a user key lets a browser in: whoever has the code whose hash it names may
-// speak for the person, once and within minutes.
+// Signs and verifies the note with which a user key authorizes a browser login. The note contains
+// the hash of a one-time code, whose holder may sign in as the user within a few minutes.
 
 import { fromHex } from '../../../base/crypto.ts'
 import { parseSealed, seal, verifySealed } from '../../../base/envelope.ts'
@@ -29,9 +29,9 @@ const loginShape = record({
   site: siteName(),
   /** SHA-256 of the code. */
   code: hash(),
-  /** 1: for the pages of the administrator. */
+  /** 1: grants access to the administrator pages. */
   admin: integer({ min: 0, max: 1 }),
-  /** For an auditor, who looks at the books for so long, and is not the person who signs. */
+  /** Duration of an auditor's read access to the accounting data. The auditor is not the signer. */
   audit_s: optional(integer({ min: 60, max: auditSecondsMax })),
   at: integer({ min: 0, max: Number.MAX_SAFE_INTEGER }),
 })
@@ -41,7 +41,9 @@ export function signLogin(login: Login, signer: Signer): string {
   return seal('login', unshape(login), signer).note
 }
 
-/** Checks everything but the site, the time, and whether the key is known as the user's. */
+/**
+ * Verifies a login note. The caller must check the site, the time, and that the key is the user's.
+ */
 export function readLogin(note: string): Outcome<Login, string> {
   const sealed = parseSealed(note, { bytesMax: limits.statementBytes })
   if (!sealed.ok) return refuse(sealed.refusal.detail)
@@ -52,5 +54,5 @@ export function readLogin(note: string): Outcome<Login, string> {
   const verifier = { name: userSignerName(user), publicKey: fromHex(key)! }
   return verifySealed(sealed.value, verifier)
     ? ok(read.value)
-    : refuse(`it is not signed by the key ${key.slice(0, 8)}`)
+    : refuse(`not signed by key ${key.slice(0, 8)}`)
 }

@@ -1,9 +1,9 @@
-// Defines when two names mean the same project: case does not matter, as for accounts in Slurm.
+// Compares project names. They are case-insensitive, like account names in Slurm.
 //
-// Invariant: jobs and stored records keep the spelling that they were given. Every comparison and
-// lookup goes through this file, so no spelling evades a membership check or a limit.
+// Invariant: jobs and stored records keep their original spelling. Every comparison and lookup goes
+// through this file, so no spelling evades a membership check or a limit.
 
-/** The form for comparisons. It is also the name of a project's allocations. */
+/** Returns the normalized name, which is also the name of the project's allocations. */
 export function projectKey(name: string): string {
   return name.toLowerCase()
 }
@@ -13,8 +13,8 @@ export function isSameProject(one: string, other: string): boolean {
 }
 
 /**
- * [ALLOW-1] The project's name as the config spells it; undefined if the name is only a label. An
- * old config may have sections that differ only in case: then the exact spelling decides.
+ * [ALLOW-1] Returns the project's configured spelling, or undefined if the name is only a label. An
+ * old configuration may have sections that differ only in case; an exact match then wins.
  */
 export function configuredName(
   rules: { readonly projects: ReadonlyMap<string, unknown> } | undefined,

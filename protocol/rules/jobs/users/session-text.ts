@@ -1,14 +1,14 @@
-// The text that a browser signs to open a session with its site. The page of the console uses this
-// file as it is, so it imports nothing.
+// Builds the text that a browser signs to open a session with its site. The web console loads this
+// file directly, so it has no imports.
 
 export interface Session {
   readonly site: string
-  /** The browser's own public key, in hexadecimal. */
+  /** The browser's public key, in hexadecimal. */
   readonly key: string
   readonly at: number
-  /** Of the link that lets it in; '' when the site knows the key already. */
+  /** The code from the login link; '' if the site already knows the key. */
   readonly code: string
-  /** What the browser calls itself. */
+  /** The browser's description of itself. */
   readonly about: string
 }
 

@@ -1,5 +1,5 @@
-// How much of a project's allowance an authority gives to the home that asks [SLICE-2] [SLICE-3].
-// Each slice is an allocation: a home can spend no more than it was given, whatever it says.
+// Computes the slice of a project's allowance that an authority grants to a requesting home
+// [SLICE-2] [SLICE-3]. Each slice is an allocation, so even a dishonest home cannot overspend.
 
 import type { SiteName } from '../../../base/ids.ts'
 import { monthAfter, monthStart } from '../../../base/months.ts'
@@ -12,11 +12,11 @@ import {
 import { monthsOfPeriod, type Allowance, type Project } from './allowance.ts'
 
 const dayMs = 86_400_000
-/** A home gets one slice in so long. */
+/** Minimum interval between slices for one home. */
 export const sliceEveryMs = 3_600_000
 const sliceMs = 30 * dayMs
-/** Allocations stay on every ledger for ever. */
-const slicesADay = 24
+/** Limited because allocations remain in every ledger permanently. */
+const slicesPerDayMax = 24
 
 export interface Slice {
   readonly grantee: SiteName
@@ -35,26 +35,26 @@ export function periodOf(
   }
 }
 
-/** All that may be spent in a period. */
+/** Returns the maximum that may be spent in a period. */
 export function mostOf({ gets, beyond, over }: Allowance): Microcredits {
   return beyond === 'slow' ? clampMicrocredits(gets + over) : gets
 }
 
-/** Users of other sites are named `user@site`; gives those of one site, without it. */
-export function usersAt({ people }: Project, site: SiteName): readonly string[] {
-  return people.filter((one) => homeOf(one) === site).map((one) => one.split('@')[0]!)
+/** Returns the members at `site`, which are configured as `user@site`, without the suffix. */
+export function usersAt({ people: members }: Project, site: SiteName): readonly string[] {
+  return members.filter((one) => homeOf(one) === site).map((one) => one.split('@')[0]!)
 }
 
-function homesOf({ people }: Project): number {
-  return new Set(people.map(homeOf)).size
+function homesOf({ people: members }: Project): number {
+  return new Set(members.map(homeOf)).size
 }
 
-/** '' for this site. An `@` in a group's name introduces its domain, not a site. */
+/** Returns a member's home, or '' for this site. In a group name, `@` introduces a domain. */
 function homeOf(member: string): string {
   return member.startsWith('%') ? '' : (member.split('@')[1] ?? '')
 }
 
-/** Undefined: none now. */
+/** Returns the next slice, or undefined if none can be granted now. */
 export function nextSlice(
   project: Project & { readonly allowance: Allowance },
   {
@@ -65,10 +65,10 @@ export function nextSlice(
     nowMs,
   }: {
     readonly slices: readonly Slice[]
-    /** Of the allowance: slices, and what the authority's own people have spent or hold. */
+    /** Allowance already used: slices, plus amounts spent or reserved by the authority's users. */
     readonly used: bigint
     readonly grantee: SiteName
-    /** What the dearest task that waits may cost. */
+    /** Maximum cost of the most expensive pending task. */
     readonly wanted: Microcredits
     readonly nowMs: number
   },
@@ -79,12 +79,12 @@ export function nextSlice(
   const since = (ms: number): readonly Slice[] =>
     given.filter(({ startsEpochMs }) => startsEpochMs > nowMs - ms)
   if (since(sliceEveryMs).some((slice) => slice.grantee === grantee)) return undefined
-  if (since(dayMs).length >= slicesADay) return undefined
+  if (since(dayMs).length >= slicesPerDayMax) return undefined
   const rest = mostOf(allowance) - used
-  // What cannot pay for the task is left for others, and for cheaper tasks of the same home.
+  // A remainder that cannot pay for the task is kept for other homes and for cheaper tasks.
   if (rest <= 0n || wanted > rest) return undefined
   const part = rest / BigInt(homesOf(project) + 1)
-  // People read it, and need no millionths of a credit.
+  // Round down to hundredths of a credit for readability.
   const share = part < microcreditsPerCredit ? part : part - (part % (microcreditsPerCredit / 100n))
   const amount = share < wanted ? wanted : share
   if (amount <= 0n) return undefined

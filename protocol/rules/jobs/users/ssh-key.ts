@@ -1,4 +1,4 @@
-// Parses the public key in an OpenSSH `.pub` file, and names the cause if the text is not one.
+// Parses the public key in an OpenSSH `.pub` file, with specific errors for common mistakes.
 
 import { fromBase64 } from '../../../base/crypto.ts'
 import { ok, refuse, type Outcome } from '../../../base/outcome.ts'
@@ -28,7 +28,7 @@ export function parseSshKey(text: string): Outcome<SshKey, string> {
     return refuse('this is a private key; expected its public key (a .pub file)')
   }
   if (text.includes('BEGIN SSH2 PUBLIC KEY')) {
-    return refuse('the key is in the format of PuTTY (RFC 4716); ssh-keygen -i -f FILE converts it')
+    return refuse('the key is in PuTTY format (RFC 4716); convert it with ssh-keygen -i -f FILE')
   }
   const lines = text
     .split('\n')
@@ -38,20 +38,20 @@ export function parseSshKey(text: string): Outcome<SshKey, string> {
   if (count > 1) return refuse(`expected one SSH key, got ${count}; use one file for each key`)
   if (count === 1 && lines.length > 1) return refuse('expected an SSH key on a single line')
   const found = keyPattern.exec(lines[0] ?? '')
-  if (!found) return refuse('expected the line of an SSH key (a .pub file)')
+  if (!found) return refuse('expected an SSH public key (the contents of a .pub file)')
   const [, type = '', data = '', comment = ''] = found
   if (found.index > 0) {
-    return refuse(`options of authorized_keys are not supported; remove the text before ${type}`)
+    return refuse(`authorized_keys options are not supported; remove the text before ${type}`)
   }
   const fields = fieldsOf(fromBase64(data) ?? new Uint8Array())
   const expected = fieldCounts.find(([pattern]) => pattern.test(type))?.[1] ?? fields.length
   const isComplete = fields.length === expected && new TextDecoder().decode(fields[0]) === type
   return isComplete
     ? ok({ key: `${type} ${data}`, comment })
-    : refuse(`the ${type} key is truncated or damaged; copy the whole line of the .pub file`)
+    : refuse(`the ${type} key is truncated or damaged; copy the entire line from the .pub file`)
 }
 
-/** Empty if the last field is incomplete. */
+/** Splits the data into length-prefixed fields. Returns none if the last field is incomplete. */
 function fieldsOf(bytes: Uint8Array): Uint8Array[] {
   const fields: Uint8Array[] = []
   let at = 0

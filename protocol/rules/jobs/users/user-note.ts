@@ -1,5 +1,5 @@
-// The note by which a user key says whose it is. The site believes it when the login of its machine
-// or an SSH key that it knows vouches for it [NAME-2, NAME-3].
+// Signs and verifies the note, of kind `person`, that binds a key to a user name. The site trusts
+// it if an operating system login or a known SSH key vouches for it [NAME-2, NAME-3].
 
 import { fromHex } from '../../../base/crypto.ts'
 import { parseSealed, seal, verifySealed } from '../../../base/envelope.ts'
@@ -24,10 +24,10 @@ const userShape = record({
   user: text({ bytesMax: 64, pattern: userPattern }),
   key: hex({ bytes: 32 }),
   site: siteName(),
-  /** From the site, or of the user's own choice where an SSH key vouches. */
+  /** Issued by the site, or chosen by the client if an SSH key vouches for the note. */
   nonce: hex({ bytes: 16 }),
   at: integer({ min: 0, max: Number.MAX_SAFE_INTEGER }),
-  /** What the user calls the key, such as the machine that it is on. */
+  /** The user's label for the key, such as the name of its machine. */
   about: text({ bytesMax: 128, pattern: /^[^\u0000-\u001f\u007f]*$/ }),
 })
 export type User = Shaped<typeof userShape>
@@ -36,16 +36,17 @@ export function signUser(user: User, signer: Signer): string {
   return seal('person', unshape(user), signer).note
 }
 
-/** Checks everything but whether the site and the nonce are the right ones. */
+/** Verifies a user note. The caller must check the site and the nonce. */
 export function readUser(note: string): Outcome<User, string> {
   const sealed = parseSealed(note, { bytesMax: limits.statementBytes })
   if (!sealed.ok) return refuse(sealed.refusal.detail)
-  if (sealed.value.kind !== 'person') return refuse(`expected a person, got ${sealed.value.kind}`)
+  if (sealed.value.kind !== 'person')
+    return refuse(`expected a user note, got ${sealed.value.kind}`)
   const read = shaped(userShape, sealed.value.body)
   if (!read.ok) return refuse(read.refusal.detail)
   const { user, key } = read.value
   const verifier = { name: userSignerName(user), publicKey: fromHex(key)! }
   return verifySealed(sealed.value, verifier)
     ? ok(read.value)
-    : refuse(`it is not signed by the key ${key.slice(0, 8)}`)
+    : refuse(`not signed by key ${key.slice(0, 8)}`)
 }
