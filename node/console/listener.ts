@@ -1,9 +1,9 @@
-// The door of the web console: a unix socket that gives a browser the page and, once it is logged
-// in, the endpoints that are for browsers.
+// The web console's listener: a Unix socket that serves the page and, after login, the endpoints
+// available to browsers.
 //
-// Invariants: without a login there is nothing to see but the page itself. Nothing of another
-// origin is loaded or run, and no script but the page's own. A name that is not the site's is
-// refused, so a page elsewhere cannot reach this one through the DNS.
+// Invariants: only the page itself is served without a login. The page loads nothing from another
+// origin and runs only its own scripts. Requests with an unknown Host header are rejected, which
+// prevents DNS rebinding.
 
 import type { IncomingMessage } from 'node:http'
 import { isIPv4, isIPv6 } from 'node:net'
@@ -21,16 +21,19 @@ import type { Opened } from '../system/opened.ts'
 import { openPages, type Pages } from './pages.ts'
 
 export const consoleSocketName = 'console.sock'
-/** Several chunks of 4 MiB share a slow line. */
+/** Upload timeout. It is long because several 4 MiB chunks may share a slow connection. */
 const uploadMs = 600_000
 
-/** Nothing that is sent is taken for anything else than it says, or used by another origin. */
+/** Disables MIME type sniffing and cross-origin use of responses. */
 const headers = {
   'x-content-type-options': 'nosniff',
   'cross-origin-resource-policy': 'same-origin',
 }
 
-/** A site works without it, such as where the path of its directory leaves no room for the name. */
+/**
+ * Starts the console's listeners. A failure, such as a socket path that is too long, is logged and
+ * does not stop the daemon.
+ */
 export async function openConsole(
   {
     directory,
@@ -56,18 +59,19 @@ export async function openConsole(
   }
   const open = async (name: string, starting: Promise<ApiServer>): Promise<void> => {
     const server = await starting.catch((error: unknown) => {
-      logger.warn('there is no web console', { error: messageOf(error) })
+      logger.warn('cannot start the web console', { error: messageOf(error) })
     })
     if (!server) return
     opened.add(server, (one) => one.stop())
     node.metrics.addDoor(name, () => server.counters())
-    if (server.port > 0) logger.info('the web console is served', { port: server.port })
+    if (server.port > 0) logger.info('web console is listening', { port: server.port })
   }
   const socketPath = join(directory, consoleSocketName)
   await open('console', startServer({ ...shared, socketPath, socketMode }))
   if (listen !== 'off') await open('console_port', startServer({ ...shared, listen }))
 }
 
+/** Creates the access check that authenticates browser requests and serves static files. */
 export function gateOf(
   logins: Pick<Services['logins'], 'viewerOf' | 'useTicket'>,
   pages: Pages,
@@ -78,32 +82,35 @@ export function gateOf(
     isPublic: true,
     admit(request) {
       const host = request.headers.host ?? ''
-      if (!isOurs(host, url)) {
+      if (!isAllowedHost(host, url)) {
         return refuse({
           reason: 'wrong_host',
           detail:
-            `this site is not ${host.slice(0, 100)}; its administrator names its address ` +
-            'with the key url of [console]',
+            `unknown host name ${host.slice(0, 100)}; the administrator must set the console's ` +
+            'address with url in [console]',
         })
       }
       const path = (request.url ?? '/').replace(/^\/+/, '')
-      const isAsked = request.method === 'GET' || request.method === 'HEAD'
-      if (isAsked && !path.startsWith('v1/')) {
+      const isRead = request.method === 'GET' || request.method === 'HEAD'
+      if (isRead && !path.startsWith('v1/')) {
         const [, ticket] = /^d\/([0-9a-f]{32})\/[^/]*$/.exec(path) ?? []
         if (ticket !== undefined) {
-          // The address alone, which proxies log, must not give the file again. So a resumed
-          // download has to present the ETag of the first response, and fails with any other.
+          // Proxies log URLs, so the URL alone must not allow a second download. A resumed download
+          // must present the ETag of the first response, and fails with any other.
           const etag = /^"[0-9a-f]{64}"$/.exec(String(request.headers['if-range']))?.[0]
           if (etag !== undefined) request.headers['if-match'] = etag
           const found = logins.useTicket(ticket, etag !== undefined)
           return found
             ? ok({ url: found.path, caller: { via: 'browser', viewer: found.viewer } })
-            : refuse({ reason: 'no_login', detail: 'this address was good once, for a minute' })
+            : refuse({
+                reason: 'no_login',
+                detail: 'download link expired; it is valid once, for one minute',
+              })
         }
-        const file = pages.file(path.split('?')[0]!, takesGzip(request))
+        const file = pages.file(path.split('?')[0]!, acceptsGzip(request))
         return file
           ? ok(file)
-          : refuse({ reason: 'not_found', detail: 'there is no such page; the first one is /' })
+          : refuse({ reason: 'not_found', detail: 'page not found; the console is at /' })
       }
       const session = request.headers['x-gridnode-session']
       const idle = /^\d{1,9}$/.exec(String(request.headers['x-gridnode-idle']))?.[0]
@@ -120,15 +127,15 @@ export function gateOf(
 }
 
 /**
- * Whether the page was asked for under a name that only this machine or this site has. An address
- * is no name: whoever asks by it has asked here, and not been led here by the DNS.
+ * Returns whether the Host header is localhost, an IP address or the configured URL's host. IP
+ * addresses are safe because they cannot be used for DNS rebinding.
  */
-function isOurs(host: string, url: string): boolean {
+function isAllowedHost(host: string, url: string): boolean {
   const [, six, other = ''] = /^(?:\[([^\]]+)\]|([^:]+))(?::\d{1,5})?$/.exec(host) ?? []
   if (six === undefined ? other === 'localhost' || isIPv4(other) : isIPv6(six)) return true
   return url !== '' && new URL(url).host === host
 }
 
-function takesGzip(request: IncomingMessage): boolean {
+function acceptsGzip(request: IncomingMessage): boolean {
   return /\bgzip\b/.test(String(request.headers['accept-encoding'] ?? ''))
 }

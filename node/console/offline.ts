@@ -1,5 +1,5 @@
-// The page of the console without a node: it checks ledgers that somebody drops in, and depends on
-// this copy of the program alone.
+// Serves the console without a daemon, to verify exported ledgers. The result depends only on this
+// copy of the program.
 
 import { join } from 'node:path'
 import { ok } from '../../protocol/base/outcome.ts'
@@ -13,7 +13,7 @@ import { createLogger } from '../system/logger.ts'
 import { consoleSocketName, gateOf } from './listener.ts'
 import { openPages } from './pages.ts'
 
-const door = endpointsFor<object>()(
+const siteInfoEndpoint = endpointsFor<object>()(
   'GET /v1/view/door',
   { socket: 'none', browser: 'public' },
   noParams,
@@ -31,14 +31,14 @@ export interface OfflinePage {
   stop(): Promise<void>
 }
 
-/** Serves it on a socket in that directory, which only its owner may open. */
+/** Serves the offline page on a socket in `directory` that only its owner may open. */
 export async function openOffline(directory: string): Promise<OfflinePage> {
   const socketPath = join(directory, consoleSocketName)
-  const nobody = { viewerOf: () => undefined, useTicket: () => undefined }
+  const noLogins = { viewerOf: () => undefined, useTicket: () => undefined }
   const server = await startServer({
     socketPath,
     socketMode: 0o600,
-    endpoints: [door],
+    endpoints: [siteInfoEndpoint],
     node: {},
     logger: createLogger({
       sink: process.stderr,
@@ -46,7 +46,7 @@ export async function openOffline(directory: string): Promise<OfflinePage> {
       readable: true,
       linesPerSecondMax: 10,
     }),
-    gate: gateOf(nobody, openPages([]), ''),
+    gate: gateOf(noLogins, openPages([]), ''),
   })
   return { socketPath, stop: () => server.stop() }
 }

@@ -1,8 +1,8 @@
 // Serves the static files of the web console. A checkout compiles the scripts on the first request;
 // an installed package reads the result that cli/build/bundle.ts stored.
 //
-// Invariants: a file is served under a hash of all, so a browser keeps it for ever and never mixes
-// two versions. Nothing but what the page imports can be asked for.
+// Invariants: asset URLs contain a hash of all assets, so browsers cache them indefinitely and
+// never mix two versions. Only files that the page imports are served.
 
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
@@ -31,15 +31,18 @@ const policy = (frames: readonly string[]): string =>
     'trusted-types gridnode',
   ].join('; ')
 
-/** What a browser keeps to while it shows the page. */
-const rulesFor = (frames: readonly string[]) => ({
+/** Security headers that the browser enforces on the page. */
+const securityHeaders = (frames: readonly string[]) => ({
   'content-security-policy': policy(frames),
   'referrer-policy': 'no-referrer',
   'cross-origin-opener-policy': 'same-origin',
 })
 
 export interface Pages {
-  /** `path` without the slash at its beginning; `zipped`: the browser takes gzip. */
+  /**
+   * Returns a static file. `path` has no leading slash; `zipped` means that the browser accepts
+   * gzip.
+   */
   file(path: string, zipped: boolean): PageFile | undefined
 }
 
@@ -49,9 +52,12 @@ interface Content {
   readonly zipped: Buffer
 }
 
-/** Reads nothing before the first question. `frames`: whose pages may show these in a frame. */
+/**
+ * Creates the file server, which loads its files on the first request. `frames` lists the origins
+ * that may embed the page.
+ */
 export function openPages(frames: readonly string[] = []): Pages {
-  const rules = rulesFor(frames)
+  const rules = securityHeaders(frames)
   let all: ReadonlyMap<string, Content> | undefined
   return {
     file(path, zipped) {
@@ -81,20 +87,20 @@ function readAll(): ReadonlyMap<string, Content> {
     readFileSync(style, 'utf8'),
     readFileSync(icon, 'utf8'),
   ]
-  const folder = `a/${sha256Hex(texts.join('\0')).slice(0, 16)}`
+  const directory = `a/${sha256Hex(texts.join('\0')).slice(0, 16)}`
   const script = 'text/javascript; charset=utf-8'
   const [first = '', ...others] = scripts.initial
-  const ahead = others.map((name) => `<link rel="modulepreload" href="${folder}/${name}">`)
+  const preloads = others.map((name) => `<link rel="modulepreload" href="${directory}/${name}">`)
   const html = readFileSync(frame, 'utf8')
-    .replaceAll('FOLDER', folder)
+    .replaceAll('FOLDER', directory)
     .replace('FIRST', first)
-    .replace('<!-- ahead -->', ahead.join('\n'))
+    .replace('<!-- ahead -->', preloads.join('\n'))
   return new Map([
     ['', content('text/html; charset=utf-8', html)],
-    [`${folder}/page.css`, content('text/css; charset=utf-8', readFileSync(style, 'utf8'))],
-    [`${folder}/icon.svg`, content('image/svg+xml', readFileSync(icon, 'utf8'))],
+    [`${directory}/page.css`, content('text/css; charset=utf-8', readFileSync(style, 'utf8'))],
+    [`${directory}/icon.svg`, content('image/svg+xml', readFileSync(icon, 'utf8'))],
     ...Object.entries(scripts.texts).map(
-      ([name, text]) => [`${folder}/${name}`, content(script, text)] as const,
+      ([name, text]) => [`${directory}/${name}`, content(script, text)] as const,
     ),
   ])
 }

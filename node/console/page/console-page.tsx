@@ -1,4 +1,4 @@
-// The web console in the browser: logs in, then shows the page that the address names.
+// Entry point of the web console: logs in, then renders the page that the URL selects.
 
 import { render } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
@@ -32,19 +32,19 @@ function Console({ opening }: { opening: Promise<SessionResponse> }): Shown {
       .then((session) => {
         setWho(session)
         showColors()
-        addEventListener('storage', heedConstraints)
-        heedConstraints()
+        addEventListener('storage', watchNotifications)
+        watchNotifications()
         return watchChanges(session)
       })
       .catch((cause: unknown) =>
         setWho(
           cause instanceof Refused
             ? cause
-            : new Refused('away', 'The site does not answer. Does gridnode open still run?'),
+            : new Refused('away', 'The site is not responding. Is gridnode open still running?'),
         ),
       )
   }, [opening])
-  // As in the first file, which is there before the others.
+  // Matches the placeholder in console-page.html, which is displayed before the scripts load.
   if (!who)
     return (
       <header class="top">
@@ -62,8 +62,8 @@ function Console({ opening }: { opening: Promise<SessionResponse> }): Shown {
   return <Frame place={place} who={who} />
 }
 
-/** Whichever page is open tells of a job that ends, if somebody wished it in one of them. */
-function heedConstraints(): void {
+/** Starts watching for finished jobs if the user requested a notification in any tab. */
+function watchNotifications(): void {
   if (!Object.keys(localStorage).some((name) => name.startsWith('gridnode tell '))) return
   import('./jobs/ended-jobs.ts').then(
     ({ tellEnds }) => tellEnds(),
@@ -71,36 +71,36 @@ function heedConstraints(): void {
   )
 }
 
-/** Names the command that logs in, and leads to the page that was asked for. */
+/** Shows the login command, which also opens the requested page. */
 function LoggedOut({ why, place: { words } }: { why: Refused; place: Place }): Shown {
-  const door = doorNow()
+  const siteInfo = doorNow()
   const path = words.join('/')
-  // Whoever made the link could have written anything there.
+  // The path comes from the URL and is untrusted.
   const to = /^[\w/.-]{0,200}$/.test(path) ? path : ''
-  const of = door?.federationName && (
+  const of = siteInfo?.federationName && (
     <>
       {' '}
-      of the federation <b>{plain(door.federationName)}</b>
+      in the federation <b>{plain(siteInfo.federationName)}</b>
     </>
   )
   return (
     <main class="out">
       <h1>
         gridnode
-        {door && (
+        {siteInfo && (
           <>
             {' '}
-            <span class="note">{door.site}</span>
+            <span class="note">{siteInfo.site}</span>
           </>
         )}
       </h1>
-      {door && (
+      {siteInfo && (
         <>
           <p>
-            This page belongs to the site <b>{door.site}</b>
-            {of}. To log in, type on a machine of the site:
+            This is the console of site <b>{siteInfo.site}</b>
+            {of}. To log in, run this command on one of the site’s machines:
           </p>
-          <Command words={`gridnode open${to === '' ? '' : ` ${to}`}`} />
+          <Command line={`gridnode open${to === '' ? '' : ` ${to}`}`} />
         </>
       )}
       {why.message !== '' && (
@@ -114,16 +114,16 @@ function LoggedOut({ why, place: { words } }: { why: Refused; place: Place }): S
 
 interface PageEntry {
   readonly title: string
-  /** Whom it is for, as the node has it in `forBrowsers`. */
+  /** Required role, as in the daemon's `forBrowsers`. */
   readonly for: 'all' | 'user' | 'auditor' | 'admin'
-  /** Another page leads there, and not the navigation. */
+  /** The page is reached from another page, not from the navigation bar. */
   readonly isLinked?: true | 'for users'
-  /** The page that leads there: the menu marks it, too. */
+  /** The parent page, which the menu highlights too. */
   readonly within?: string
   readonly show: (props: PageProps) => Shown
 }
 
-/** By the first word behind the `#`, in the order of the navigation. */
+/** Pages by the first route segment, in navigation order. */
 const pages: Readonly<Record<string, PageEntry>> = {
   jobs: {
     title: 'Jobs',
@@ -147,7 +147,7 @@ const pages: Readonly<Record<string, PageEntry>> = {
       words[1] === undefined ? <Sites query={query} /> : <OneSite key={words[1]} name={words[1]} />,
   },
   money: {
-    title: 'Money',
+    title: 'Usage',
     for: 'user',
     show: later('Money', () => import('./accounting/usage-page.tsx')),
   },
@@ -158,7 +158,7 @@ const pages: Readonly<Record<string, PageEntry>> = {
     show: later('Reports', () => import('./accounting/reports-page.tsx')),
   },
   me: {
-    title: 'Me',
+    title: 'Profile',
     for: 'user',
     isLinked: true,
     show: later('Me', () => import('./profile/profile-page.tsx')),
@@ -188,7 +188,7 @@ const pages: Readonly<Record<string, PageEntry>> = {
     show: () => <Verify />,
   },
   acts: {
-    title: 'Acts',
+    title: 'Audit log',
     for: 'admin',
     isLinked: true,
     within: 'site',
@@ -196,25 +196,25 @@ const pages: Readonly<Record<string, PageEntry>> = {
   },
 }
 
-function isFor({ for: whom }: PageEntry, { isAdmin, isAuditor }: SessionResponse): boolean {
-  return whom === 'all' || isAdmin || whom === (isAuditor ? 'auditor' : 'user')
+function isFor({ for: role }: PageEntry, { isAdmin, isAuditor }: SessionResponse): boolean {
+  return role === 'all' || isAdmin || role === (isAuditor ? 'auditor' : 'user')
 }
 
 function Frame({ place, who }: { place: Place; who: SessionResponse }): Shown {
   const [name = who.isAdmin ? 'site' : who.isAuditor ? 'accounts' : 'jobs', job] = place.words
-  const door = doorNow()
+  const siteInfo = doorNow()
   const lostSince = useLoss()
-  const [isGoing, setGoing] = useState(false)
+  const [isSearching, setSearching] = useState(false)
   const [, redraw] = useState({})
   wordExactly(isExact())
-  // Many pages have a search of their own.
+  // Prefers the page's own search field, if it has one.
   const search = (): void => {
     const own = document.getElementById('search')
     if (own) own.focus()
-    else setGoing(true)
+    else setSearching(true)
   }
   useEffect(() => {
-    document.title = `${job ?? pages[name]?.title ?? 'gridnode'} · ${door?.site ?? ''}`
+    document.title = `${job ?? pages[name]?.title ?? 'gridnode'} · ${siteInfo?.site ?? ''}`
   }, [name, job])
   const isUser = !who.isAdmin && !who.isAuditor
   const links = Object.entries(pages)
@@ -227,20 +227,20 @@ function Frame({ place, who }: { place: Place; who: SessionResponse }): Shown {
   return (
     <>
       <a class="skip" href="#main" onClick={toMain}>
-        to the content
+        skip to content
       </a>
       <header class="top">
         <span class="site">
-          {door?.site}
-          {door?.federationName && (
+          {siteInfo?.site}
+          {siteInfo?.federationName && (
             <>
               {' '}
-              <span class="note">{door.federationName}</span>
+              <span class="note">{siteInfo.federationName}</span>
             </>
           )}
         </span>
         <Menu links={links} now={name} within={pages[name]?.within} />
-        <button type="button" class="link user" onClick={() => setGoing(true)}>
+        <button type="button" class="link user" onClick={() => setSearching(true)}>
           search
         </button>
         {who.isAuditor ? (
@@ -253,14 +253,14 @@ function Frame({ place, who }: { place: Place; who: SessionResponse }): Shown {
       </header>
       {lostSince > 0 && (
         <p class="lost" role="status">
-          Not connected since {clockText(lostSince)}. What you see is from then.
+          Disconnected since {clockText(lostSince)}. The data shown may be out of date.
         </p>
       )}
       <main id="main" tabIndex={-1}>
         {pageOf(name, place, who)}
       </main>
       <Keys search={search} redraw={() => redraw({})} />
-      {isGoing && <GoTo pages={links.map(({ to }) => to)} close={() => setGoing(false)} />}
+      {isSearching && <GoTo pages={links.map(({ to }) => to)} close={() => setSearching(false)} />}
     </>
   )
 }
@@ -270,7 +270,7 @@ function pageOf(name: string, place: Place, who: SessionResponse): Shown {
   if (page && isFor(page, who)) return <page.show place={place} who={who} />
   return (
     <>
-      <h1>There is no page {plain(name)}</h1>
+      <h1>Page not found: {plain(name)}</h1>
       <p>
         <a href="#/jobs">Jobs</a>
       </p>
@@ -278,19 +278,19 @@ function pageOf(name: string, place: Place, who: SessionResponse): Shown {
   )
 }
 
-/** The address keeps the place in the page. */
+/** Focuses the content without changing the URL fragment, which holds the route. */
 function toMain(event: Event): void {
   event.preventDefault()
   document.getElementById('main')?.focus()
 }
 
-// A link that is pasted into this tab changes nothing but the part behind the #.
+// A login link pasted into this tab changes only the fragment, so a reload is needed.
 addEventListener('hashchange', () => {
   if (location.hash.startsWith('#in=')) location.reload()
 })
 document.querySelector('noscript')?.remove()
 showColors()
-// The site answers while the first picture is drawn; what it refuses is told then.
+// Logs in while the first frame renders. `Console` reports any error.
 const opening = logIn(takeCode())
 opening.catch(() => {})
 render(<Console opening={opening} />, document.body)

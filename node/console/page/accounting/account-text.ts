@@ -1,10 +1,10 @@
-// What the page of accounts says of an account, and of what is open in it.
+// Formats accounts and their open items for the Accounts page.
 
 import type { LedgerEntryRow, OpenRow } from '../../../http/api/ledger.ts'
 import { hundredths } from '../shared/format.ts'
 import { percentText, type Used } from '../shared/limits.ts'
 
-/** Whether the next word is this site's. */
+/** Returns whether the item requires a response from this site. */
 export function waitsForUs({ kind, role, todo }: OpenRow): boolean {
   const [first = ''] = todo
   return (
@@ -14,12 +14,14 @@ export function waitsForUs({ kind, role, todo }: OpenRow): boolean {
   )
 }
 
-/** `91 % of 100.00` */
+/** Formats the usage of a credit limit, such as `91 % of 100.00`. */
 export function limitText(of: Used): string {
   return of.limit === 0n ? 'none' : `${percentText(of)} of ${hundredths(String(of.limit))}`
 }
 
-/** The day on which both had agreed to a payment, or a debt was forgiven; entries newest first. */
+/**
+ * Returns the date of the last agreed payment or forgiven debt. `settled` is sorted newest first.
+ */
 export function lastSettled(settled: readonly LedgerEntryRow[], site: string): string {
   const last = settled.find(
     ({ from, to, body }) => (from === site || to === site) && body['side'] !== 'offer',
@@ -28,14 +30,14 @@ export function lastSettled(settled: readonly LedgerEntryRow[], site: string): s
   return typeof at === 'number' ? new Date(at).toISOString().slice(0, 10) : ''
 }
 
-/** Who asks for what, such as `birch.example claims 0.40 cr`. */
+/** Describes an open item, such as `birch.example claims 0.40 cr`. */
 export function questionText({ kind, site, role, asks, amount, payment }: OpenRow): string {
   const cr = hundredths(role === 'addressee' ? amount : asks)
   if (payment) {
-    return `${site} says: ${payment.debtor} paid ${cr} cr (reference: ${payment.reference})`
+    return `${site} reports that ${payment.debtor} paid ${cr} cr (reference: ${payment.reference})`
   }
-  if (kind === 'proposal') return `${site} would end a hold at ${cr} cr`
+  if (kind === 'proposal') return `${site} offers to resolve a credit hold at ${cr} cr`
   return role === 'host'
-    ? `${site} has not answered a claim of ${cr} cr`
+    ? `${site} has not responded to a claim of ${cr} cr`
     : `${site} claims ${cr} cr`
 }

@@ -1,4 +1,5 @@
-// Who owes whom between this site and the others, and what waits for a word on either side.
+// The Accounts page: balances with other sites, and the items that await a response from either
+// side.
 
 import { useState } from 'preact/hooks'
 import type {
@@ -15,6 +16,7 @@ import { usedOfOurs, usedOfTheirs, type Used } from '../shared/limits.ts'
 import { useAnswer } from '../shared/live.ts'
 import { linkTo, withQuery, type PageProps } from '../shared/route.ts'
 import {
+  labeled,
   numberColumn,
   SortedTable,
   sumColumn,
@@ -24,8 +26,8 @@ import {
 import { lastSettled, limitText, waitsForUs } from './account-text.ts'
 import { Question } from './pending-item.tsx'
 
-const lookEachMs = 10_000
-const settledEachMs = 60_000
+const pollIntervalMs = 10_000
+const settledPollIntervalMs = 60_000
 
 type Pair = LedgerSummary['pairs'][number]
 
@@ -36,13 +38,13 @@ export function Accounts(props: PageProps): Shown {
 }
 
 function AllAccounts({ who: { isAdmin } }: Pick<PageProps, 'who'>): Shown {
-  const { value, error } = useAnswer<LedgerSummary>('v1/ledger', lookEachMs)
-  const { value: open } = useAnswer<readonly OpenRow[]>('v1/ledger/open', lookEachMs)
+  const { value, error } = useAnswer<LedgerSummary>('v1/ledger', pollIntervalMs)
+  const { value: open } = useAnswer<readonly OpenRow[]>('v1/ledger/open', pollIntervalMs)
   const { value: settled } = useAnswer<EntriesPage>(
     withQuery('v1/view/ledger', { kind: 'settle', limit: 100 }),
-    settledEachMs,
+    settledPollIntervalMs,
   )
-  const [said, setSaid] = useState('')
+  const [message, setMessage] = useState('')
   if (error)
     return (
       <>
@@ -61,25 +63,24 @@ function AllAccounts({ who: { isAdmin } }: Pick<PageProps, 'who'>): Shown {
       {forUs.length > 0 && (
         <>
           <p class="answer">
-            {plural(forUs.length, 'question')} {forUs.length === 1 ? 'waits' : 'wait'} for an
-            answer.
+            {plural(forUs.length, 'item')} {forUs.length === 1 ? 'requires' : 'require'} a response.
           </p>
           <ul class="findings">
             {forUs.map((row) => (
-              <Question key={row.sid} row={row} isAdmin={isAdmin} told={setSaid} />
+              <Question key={row.sid} row={row} isAdmin={isAdmin} onRecorded={setMessage} />
             ))}
           </ul>
         </>
       )}
       <p class="said" role="status">
-        {said && sentence(`Said on the ledger: ${said}.`)}
+        {message && sentence(`Recorded in the ledger: ${message}.`)}
       </p>
       <p class={forUs.length > 0 ? '' : 'answer'}>
         {value.site} owes {sumOf(pairs, -1n)}, and is owed {sumOf(pairs, 1n)}.
       </p>
       {pairs.length === 0 ? (
         <p class="empty">
-          There are no accounts yet. The first job that goes to another site opens one.
+          No accounts yet. An account is opened when the first job runs at another site.
         </p>
       ) : (
         <SortedTable
@@ -92,24 +93,24 @@ function AllAccounts({ who: { isAdmin } }: Pick<PageProps, 'who'>): Shown {
       )}
       {others.length > 0 && (
         <>
-          <h2>What waits for other sites</h2>
+          <h2>Awaiting other sites</h2>
           <Table
-            label="what waits for other sites"
+            label="items awaiting other sites"
             columns={openColumns}
             rows={others}
             keyOf={({ sid }: OpenRow) => sid}
           />
         </>
       )}
-      {held > 0 && <p class="note more">{plural(held, 'hold')} for jobs that go on.</p>}
+      {held > 0 && <p class="note more">{plural(held, 'credit hold')} for unfinished jobs.</p>}
       <div class="foot">
         {isAdmin && (
           <>
             <a href={linkTo('reports')}>reports</a>
-            <a href={linkTo('acts')}>who has said what</a>
+            <a href={linkTo('acts')}>audit log</a>
           </>
         )}
-        <Command words={open.length > held ? 'gridnode ledger open' : 'gridnode ledger'} />
+        <Command line={open.length > held ? 'gridnode ledger open' : 'gridnode ledger'} />
       </div>
     </>
   )
@@ -126,11 +127,15 @@ function sumOf(pairs: readonly Pair[], sign: 1n | -1n): string {
 const part = (amount: bigint | string): Shown | string =>
   BigInt(amount) > 0n ? <Money amount={String(amount)} /> : ''
 
-const pairAmounts: readonly (readonly [string, (pair: Pair) => bigint | string])[] = [
+const pairAmounts: readonly (readonly [
+  name: string,
+  amountOf: (pair: Pair) => bigint | string,
+  label?: string,
+])[] = [
   ['we owe', ({ balance }) => -BigInt(balance)],
   ['owes us', ({ balance }) => balance],
-  ['we hold', ({ heldByUs }) => heldByUs],
-  ['they hold', ({ heldByThem }) => heldByThem],
+  ['we hold', ({ heldByUs }) => heldByUs, 'reserved by us'],
+  ['they hold', ({ heldByThem }) => heldByThem, 'reserved by them'],
   ['we claim', ({ claimedByUs }) => claimedByUs],
   ['they claim', ({ claimedByThem }) => claimedByThem],
 ]
@@ -146,23 +151,31 @@ const limitColumn = (title: string, usedOf: (pair: Pair) => Used): SortedColumn<
     'percent',
   )
 
-/** Without amounts that no account has. */
+/** Returns the table columns, omitting amounts that are zero in every account. */
 const columnsOf = (
   pairs: readonly Pair[],
   settled: readonly LedgerEntryRow[],
 ): readonly SortedColumn<Pair>[] => [
-  textColumn(
-    'with',
-    ({ site }) => site,
-    ({ site }) => (
-      <a class="name" href={linkTo(`accounts/${site}`)}>
-        {site}
-      </a>
+  labeled(
+    'site',
+    textColumn(
+      'with',
+      ({ site }) => site,
+      ({ site }) => (
+        <a class="name" href={linkTo(`accounts/${site}`)}>
+          {site}
+        </a>
+      ),
     ),
   ),
   ...pairAmounts
     .filter(([, amountOf]) => pairs.some((pair) => BigInt(amountOf(pair)) > 0n))
-    .map(([title, amountOf]) => sumColumn<Pair>(title, (pair) => BigInt(amountOf(pair)))),
+    .map(([name, amountOf, label = name]) =>
+      labeled(
+        label,
+        sumColumn<Pair>(name, (pair) => BigInt(amountOf(pair))),
+      ),
+    ),
   limitColumn('our limit there', usedOfOurs),
   limitColumn('its limit here', usedOfTheirs),
   {
@@ -177,14 +190,14 @@ const columnsOf = (
 
 const openColumns: readonly Column<OpenRow>[] = [
   {
-    title: 'what',
+    title: 'item',
     cell: ({ kind, sid }) => (
       <>
         {kind} <span class="id">{sid.slice(0, 8)}</span>
       </>
     ),
   },
-  { title: 'with', cell: ({ site }) => site },
+  { title: 'site', cell: ({ site }) => site },
   { title: 'amount', number: true, cell: ({ amount }) => part(amount) },
   { title: 'claimed', number: true, cell: ({ asks }) => part(asks) },
   { title: 'age', number: true, cell: ({ sinceEpochMs }) => <Ago at={sinceEpochMs} /> },

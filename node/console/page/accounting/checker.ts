@@ -1,4 +1,4 @@
-// The thread that checks ledgers, for the page that shows what it says (verify-worker.ts).
+// Runs ledger verification in a web worker (verify-worker.ts) on behalf of the Verify page.
 
 import type { LogFiles } from '../../../../protocol/accounting/verify/log-files.ts'
 import type { Progress, VerifyReport } from '../../../../protocol/accounting/verify/verify.ts'
@@ -6,11 +6,11 @@ import type { Judged } from './ledger-check.ts'
 import type { FromPage, FromWorker } from './verify-worker.ts'
 
 export interface Checker {
-  /** How well this browser judges signatures. */
+  /** Result of the browser's signature self-test. */
   readonly judged: Promise<Judged>
-  /** One after another. */
-  check(inputs: readonly LogFiles[], tell: (at: Progress) => void): Promise<VerifyReport>
-  /** At once, whatever it does. */
+  /** Verifies ledgers. Only one call may be in progress at a time. */
+  check(inputs: readonly LogFiles[], onProgress: (at: Progress) => void): Promise<VerifyReport>
+  /** Terminates the worker immediately. */
   stop(): void
 }
 
@@ -21,7 +21,10 @@ interface ScriptAddresses {
   createScriptURL(_?: ''): string
 }
 
-/** The page's policy lets only this one make an address of a script, and it makes no other. */
+/**
+ * The page's content security policy allows only this Trusted Types policy, which creates only the
+ * worker's URL.
+ */
 const scripts = (
   globalThis as {
     readonly trustedTypes?: {
@@ -32,31 +35,31 @@ const scripts = (
 
 export function openChecker(): Checker {
   const worker = new Worker(scripts?.createScriptURL('') ?? file, { type: 'module' })
-  const judged = Promise.withResolvers<Judged>()
+  const selfTest = Promise.withResolvers<Judged>()
   let running: PromiseWithResolvers<VerifyReport> | undefined
   let inputs: readonly LogFiles[] = []
-  let tell: (at: Progress) => void = () => {}
-  const say = (message: FromPage): void => worker.postMessage(message)
+  let onProgress: (at: Progress) => void = () => {}
+  const post = (message: FromPage): void => worker.postMessage(message)
   const fail = (problem: string): void => {
     running?.reject(new Error(problem))
-    judged.reject(new Error(problem))
+    selfTest.reject(new Error(problem))
   }
-  // Nobody waits for it while another word is shown.
-  judged.promise.catch(() => {})
+  // Avoids an unhandled rejection when no caller awaits the self-test.
+  selfTest.promise.catch(() => {})
 
   worker.onerror = (event) => {
     event.preventDefault()
     fail(
       event.message ||
-        'this browser has ended it, perhaps for want of memory; use ' + 'gridnode verify',
+        'the browser terminated the worker, possibly for lack of memory; use gridnode verify',
     )
   }
   worker.onmessage = ({ data }: MessageEvent<FromWorker>) => {
     switch (data.kind) {
       case 'judged':
-        return judged.resolve(data.judged)
+        return selfTest.resolve(data.judged)
       case 'progress':
-        return tell(data.at)
+        return onProgress(data.at)
       case 'done':
         return running?.resolve(data.report)
       case 'failed':
@@ -64,9 +67,9 @@ export function openChecker(): Checker {
       case 'read': {
         const { id, input, path, bytesMax } = data
         void inputs[input]!.read(path, bytesMax).then(
-          (bytes) => say({ kind: 'read', id, bytes }),
+          (bytes) => post({ kind: 'read', id, bytes }),
           (error: unknown) =>
-            say({
+            post({
               kind: 'unread',
               id,
               problem: error instanceof Error ? error.message : String(error),
@@ -76,15 +79,15 @@ export function openChecker(): Checker {
     }
   }
   return {
-    judged: judged.promise,
-    check(given, told) {
-      ;[inputs, tell, running] = [given, told, Promise.withResolvers<VerifyReport>()]
-      say({ kind: 'check', names: given.map(({ name }) => name) })
+    judged: selfTest.promise,
+    check(given, listener) {
+      ;[inputs, onProgress, running] = [given, listener, Promise.withResolvers<VerifyReport>()]
+      post({ kind: 'check', names: given.map(({ name }) => name) })
       return running.promise
     },
     stop() {
       worker.terminate()
-      fail('it was stopped')
+      fail('verification was stopped')
     },
   }
 }

@@ -1,8 +1,8 @@
-// The commands that show what the pages about money show.
+// Builds the command lines that are equivalent to the accounting pages.
 
 import { commandWord } from '../shared/shell-quote.ts'
 
-/** @param month undefined: all of the ledger */
+/** @param month undefined for the entire ledger */
 export function invoiceCommand(site: string, month: string | undefined): string {
   return `gridnode invoice ${commandWord(site)}${month === undefined ? '' : ` --period ${month}`}`
 }
@@ -17,7 +17,7 @@ export function reportCommand({
   readonly period: string
   readonly by: string
   readonly scope: string
-  /** Values by column. */
+  /** Filter values by column. */
   readonly only: Readonly<Record<string, string>>
 }): string {
   return [

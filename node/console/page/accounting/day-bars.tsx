@@ -1,4 +1,4 @@
-// Amounts by day as small bars, with the largest in words.
+// A bar chart of daily cost, with the maximum in its caption.
 
 import type { MoneyResponse } from '../../../http/api/console.ts'
 import { credits, hundredths } from '../shared/format.ts'
@@ -7,13 +7,9 @@ import type { Shown } from '../shared/html.ts'
 const [step, width, height] = [10, 8, 60]
 
 export function DayBars({ days }: Pick<MoneyResponse, 'days'>): Shown {
-  const most = days.reduce((one, other) =>
-    BigInt(other.amount) > BigInt(one.amount) ? other : one,
-  )
+  const max = days.reduce((one, other) => (BigInt(other.amount) > BigInt(one.amount) ? other : one))
   const heightOf = (amount: string): number =>
-    amount === '0'
-      ? 1
-      : Math.max(2, Number((BigInt(amount) * BigInt(height)) / BigInt(most.amount)))
+    amount === '0' ? 1 : Math.max(2, Number((BigInt(amount) * BigInt(height)) / BigInt(max.amount)))
   return (
     <figure class="days">
       <svg
@@ -40,8 +36,8 @@ export function DayBars({ days }: Pick<MoneyResponse, 'days'>): Shown {
         })}
       </svg>
       <figcaption>
-        By day, from <span class="whole">{days[0]!.day}</span> until today. The most was{' '}
-        {hundredths(most.amount)} cr on <span class="whole">{most.day}</span>.
+        Daily cost from <span class="whole">{days[0]!.day}</span> to today. The maximum was{' '}
+        {hundredths(max.amount)} cr on <span class="whole">{max.day}</span>.
       </figcaption>
     </figure>
   )

@@ -1,5 +1,5 @@
-// Checks one entry of a ledger in the browser: its signature, its place in the tree under the
-// signed head, and that its addressee has it.
+// Verifies one ledger entry in the browser: its signature, its inclusion under the signed
+// checkpoint, and its inclusion in the addressee's ledger.
 
 import { fromHex } from '../../../../protocol/base/crypto.ts'
 import { limits } from '../../../../protocol/base/limits.ts'
@@ -19,57 +19,57 @@ const verifierOf = ({ name, publicKey }: NamedKey): Verifier => ({
   publicKey: fromHex(publicKey) ?? new Uint8Array(),
 })
 
-/** @param shown the text that the page shows: the proof has to be of that one */
+/** @param shown the text displayed on the page, which the proof must match */
 export function checkEntry(
   { note, signer, here, there }: EntryProof,
   shown: string,
 ): CheckedLine[] {
-  if (note !== shown) return [{ holds: false, text: 'The proof is of another text.' }]
+  if (note !== shown) return [{ holds: false, text: 'The proof is for a different text.' }]
   const parsed = parseNote(note, { bytesMax: limits.statementBytes })
   const isSigned = parsed.ok && verifyNote(parsed.value, verifierOf(signer))
   return [
     {
       holds: isSigned,
       text: isSigned
-        ? `The signature of ${signer.name} holds.`
-        : `The signature of ${signer.name} does not hold.`,
+        ? `The signature of ${signer.name} is valid.`
+        : `The signature of ${signer.name} is invalid.`,
     },
-    placeLine(
+    inclusionLine(
       here,
       note,
       (size, hashes) =>
-        `It is in the tree under the signed head of ${grouped(size)} entries (${hashes} hashes).`,
+        `The entry is included in the signed checkpoint of ${grouped(size)} entries (${hashes} ` +
+        'hashes).',
     ),
     ...(there
       ? [
-          placeLine(
+          inclusionLine(
             there,
             note,
             () =>
-              `${there.site} has it as its entry ${grouped(
-                there.index,
-              )}, proven by its own signed head.`,
+              `${there.site} recorded it as entry ${grouped(there.index)}, as proven by its ` +
+              'own signed checkpoint.',
           ),
         ]
       : []),
   ]
 }
 
-function placeLine(
+function inclusionLine(
   { site, index, proof, log }: ProvenPlace,
   note: string,
-  words: (size: number, hashes: number) => string,
+  describe: (size: number, hashes: number) => string,
 ): CheckedLine {
   const parsed = parseTlogProof(proof)
   const proven = parsed.ok
     ? verifyTlogProof(parsed.value, { leaf: bytesOf(note), log: verifierOf(log) })
     : parsed
   if (!parsed.ok || !proven.ok || proven.value.index !== index) {
-    const why = proven.ok ? 'it is of another place' : proven.refusal.detail
-    return { holds: false, text: `The proof that ${site} has it does not hold: ${plain(why)}.` }
+    const why = proven.ok ? 'it is for a different index' : proven.refusal.detail
+    return { holds: false, text: `The inclusion proof of ${site} is invalid: ${plain(why)}.` }
   }
   return {
     holds: true,
-    text: words(proven.value.checkpoint.size, parsed.value.hashes.length),
+    text: describe(proven.value.checkpoint.size, parsed.value.hashes.length),
   }
 }

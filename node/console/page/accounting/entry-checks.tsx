@@ -1,4 +1,4 @@
-// What this browser has found out about one entry of the ledger by itself.
+// Shows the results of verifying one ledger entry in the browser.
 
 import { useMemo } from 'preact/hooks'
 import type { EntryProof } from '../../../http/api/ledger.ts'
@@ -8,19 +8,19 @@ import { useAnswer } from '../shared/live.ts'
 import { linkTo, withQuery } from '../shared/route.ts'
 import { checkEntry } from './entry-check.ts'
 
-/** Its proof stays good; a receipt of the other site may still come. */
-const lookEachMs = 60_000
+/** The proof stays valid, but the other site's receipt may arrive later. */
+const pollIntervalMs = 60_000
 
 export function EntryChecks({ index, note }: { index: number; note: string }): Shown {
   const { value, error } = useAnswer<EntryProof>(
     withQuery('v1/view/ledger/proof', { entry: index }),
-    lookEachMs,
+    pollIntervalMs,
   )
   const lines = useMemo(() => value && checkEntry(value, note), [value, note])
-  if (error) return <p class="note more">Not checked here: {plain(error.message)}.</p>
+  if (error) return <p class="note more">Not verified: {plain(error.message)}.</p>
   return (
     <>
-      <ul class="checks" aria-label="checked in this browser">
+      <ul class="checks" aria-label="verified in this browser">
         {lines?.map(({ holds, text }) => (
           <li>
             <span class={`state ${holds ? 'done' : 'failed'}`}>
@@ -34,8 +34,8 @@ export function EntryChecks({ index, note }: { index: number; note: string }): S
       </ul>
       {lines && (
         <p class="note">
-          This browser has checked that by itself, with the keys that this ledger names.{' '}
-          <a href={linkTo('verify')}>Verify</a> checks the keys and all other entries.
+          Verified in this browser with the keys listed in this ledger.{' '}
+          <a href={linkTo('verify')}>Verify</a> also checks the keys and all other entries.
         </p>
       )}
     </>

@@ -1,5 +1,5 @@
-// Where private documents are dropped on an entry, to see what its hashes stand for. They stay in
-// the browser.
+// A drop zone that matches private documents against the hashes in a ledger entry. The documents
+// are not uploaded.
 
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { UsageTotal } from '../../../../protocol/rules/jobs/run.ts'
@@ -8,18 +8,22 @@ import { plain, plural } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import type { OpenedHash, Opening } from './opened-hashes.ts'
 
-/** Whoever walks along a hold need not drop them on each of its entries. */
-let kept: readonly File[] = []
+/**
+ * Cached so that a user who steps through the entries of a credit hold drops the files only once.
+ */
+let cachedFiles: readonly File[] = []
 
-/** What the hashes in an entry stand for; undefined: it has none that a document opens. */
+/**
+ * Describes what the hashes in an entry refer to. Returns undefined if none refers to a document.
+ */
 export function hashesIn({ kind, body }: LedgerEntryRow): string | undefined {
   if (kind === 'contract') return body['side'] === 'offer' ? 'the job and the bid' : undefined
   return kind === 'hold'
-    ? 'which tasks it is for'
+    ? 'its task list'
     : kind === 'usage'
-      ? 'what each task used'
+      ? "each task's usage"
       : kind === 'digest'
-        ? 'the tasks of its day'
+        ? "that day's tasks"
         : undefined
 }
 
@@ -34,9 +38,9 @@ export function EntryDocuments({
 }): Shown {
   const [opening, setOpening] = useState<Opening>()
   const input = useRef<HTMLInputElement>(null)
-  const take = async (files: readonly File[]): Promise<void> => {
+  const openFiles = async (files: readonly File[]): Promise<void> => {
     if (files.length === 0) return
-    kept = files
+    cachedFiles = files
     const before = walk.findLast(({ kind, index }) => kind === 'usage' && index < row.index)
     try {
       const { openHashes } = await import('./opened-hashes.ts')
@@ -48,13 +52,17 @@ export function EntryDocuments({
         ),
       )
     } catch {
-      kept = []
-      setOpening({ opened: [], others: 0, unread: 'it cannot be read: bring files, not a folder' })
+      cachedFiles = []
+      setOpening({
+        opened: [],
+        others: 0,
+        unread: 'cannot read the input: select files, not a directory',
+      })
     }
   }
   useLayoutEffect(() => {
-    void take(kept)
-    // Anywhere on the page: a browser would otherwise leave it, and show the file.
+    void openFiles(cachedFiles)
+    // Handles drops anywhere on the page; otherwise the browser would navigate to the file.
     const stop = new AbortController()
     const { signal } = stop
     addEventListener('dragover', (event) => event.preventDefault(), { signal })
@@ -62,7 +70,7 @@ export function EntryDocuments({
       'drop',
       (event) => {
         event.preventDefault()
-        void take([...(event.dataTransfer?.files ?? [])])
+        void openFiles([...(event.dataTransfer?.files ?? [])])
       },
       { signal },
     )
@@ -72,22 +80,22 @@ export function EntryDocuments({
     row.kind === 'digest' ? 'gridnode ledger digest DAY' : 'gridnode ledger documents JOB'
   return (
     <>
-      <h2>What its hashes stand for</h2>
+      <h2>Hashed documents</h2>
       <div class="drop">
         <p>
-          The entry has only a hash of {hashesIn(row)}. Drop here what <code>{command}</code> has
-          printed, or{' '}
+          The entry contains only a hash of {hashesIn(row)}. Drop the output of{' '}
+          <code>{command}</code> here, or{' '}
           <button type="button" class="link" onClick={() => input.current!.click()}>
             choose documents
           </button>
-          . They stay in this browser.
+          . They are not uploaded.
         </p>
         <input
           type="file"
           multiple
           hidden
           ref={input}
-          onChange={() => void take([...(input.current!.files ?? [])])}
+          onChange={() => void openFiles([...(input.current!.files ?? [])])}
         />
       </div>
       <div role="status">{opening && <Opened {...opening} />}</div>
@@ -100,9 +108,7 @@ function Opened({ opened, others, unread }: Opening): Shown {
     <>
       {unread && <p class="refusal more">{plain(unread)}</p>}
       {opened.length === 0 && (others > 0 || !unread) && (
-        <p class="more">
-          No document for this entry is among the {plural(others, 'document')} that you brought.
-        </p>
+        <p class="more">This entry matches none of the {plural(others, 'document')} provided.</p>
       )}
       <ul class="checks">
         {opened.map((one) => (
@@ -113,32 +119,30 @@ function Opened({ opened, others, unread }: Opening): Shown {
   )
 }
 
-const saidMax = 20_000
+const shownCharactersMax = 20_000
 
 function Document({ kind, hash, mismatch, says }: OpenedHash): Shown {
-  const holds = mismatch === undefined
+  const matches = mismatch === undefined
   return (
     <li>
       <p>
-        <span class={`state ${holds ? 'done' : 'failed'}`}>
+        <span class={`state ${matches ? 'done' : 'failed'}`}>
           <span class="sign" aria-hidden="true">
-            {holds ? '✓' : '✕'}
+            {matches ? '✓' : '✕'}
           </span>
         </span>{' '}
         This {kind} document has the hash <span class="id">{hash.slice(0, 8)}</span>
-        {holds
-          ? ', and agrees with the entry.'
-          : `, and contradicts the entry: ${plain(mismatch)}.`}
+        {matches ? ' and matches the entry.' : ` and contradicts the entry: ${plain(mismatch)}.`}
       </p>
       <pre class="text" tabIndex={0} aria-label={`the ${kind} document`}>
-        {plain(says.slice(0, saidMax))}
-        {says.length > saidMax && '…'}
+        {plain(says.slice(0, shownCharactersMax))}
+        {says.length > shownCharactersMax && '…'}
       </pre>
     </li>
   )
 }
 
-/** Not every browser can go through a stream by itself. */
+/** Reads a file in chunks. Not all browsers support async iteration over a stream. */
 async function* partsOf(file: File): AsyncGenerator<Uint8Array, undefined> {
   const reader = file.stream().getReader()
   for (let part = await reader.read(); !part.done; part = await reader.read()) yield part.value

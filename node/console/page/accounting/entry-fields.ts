@@ -1,9 +1,9 @@
-// What the fields of an entry of the ledger say, in words and numbers.
+// Formats the fields of a ledger entry.
 
 import type { LedgerEntryRow } from '../../../http/api/ledger.ts'
 import { credits, grouped, plain } from '../shared/format.ts'
 
-/** The ledger speaks by UTC. */
+/** Formats a timestamp in UTC, as the ledger uses. */
 export const instant = (at: unknown): string =>
   typeof at === 'number' && at > 0
     ? `${new Date(at).toISOString().slice(0, 19).replace('T', ' ')}Z`
@@ -24,16 +24,16 @@ export const isHash = (value: unknown): value is string =>
   typeof value === 'string' && /^[0-9a-f]{64}$/.test(value)
 
 const keyNames: Readonly<Record<string, string>> = {
-  log: 'key for the ledger',
-  statement: 'key for statements',
-  witness: 'key as a witness',
-  network: 'key for links',
+  log: 'ledger key',
+  statement: 'statement key',
+  witness: 'witness key',
+  network: 'network key',
 }
 
 const isRecord = (value: unknown): value is object =>
   typeof value === 'object' && value !== null && !Array.isArray(value)
 
-/** Its own fields, without empty ones. Those of a record come one by one. */
+/** Returns the non-empty fields specific to the entry's kind. Nested records are flattened. */
 export const fieldsOf = ({ body }: LedgerEntryRow): readonly (readonly [string, unknown])[] =>
   Object.entries(body)
     .filter(([name]) => !shared.has(name))
@@ -47,7 +47,7 @@ export const fieldsOf = ({ body }: LedgerEntryRow): readonly (readonly [string, 
     )
     .filter(([, value]) => value !== '' && !(Array.isArray(value) && value.length === 0))
 
-/** `10,000.00 cr` */
+/** Formats an amount, such as `10,000.00 cr`. */
 const amountText = (amount: string): string =>
   `${credits(amount).replace(/^\d+/, (whole) => grouped(Number(whole)))} cr`
 
@@ -59,7 +59,7 @@ export function valueText(name: string, value: unknown): string {
       .join(' ')
   }
   if (/until$|^starts$/.test(name) && typeof value === 'number') return instant(value)
-  if (name === 'final') return value === 1 ? 'yes, the last for this hold' : 'no'
+  if (name === 'final') return value === 1 ? 'yes, the last for this credit hold' : 'no'
   if (amounts.has(name) && typeof value === 'string') return amountText(value)
   return plain(typeof value === 'string' ? value : JSON.stringify(value))
 }

@@ -1,5 +1,5 @@
-// An entry of the ledger: what it says, the hold that it is about from contract to payment, and the
-// text that was signed.
+// The page of one ledger entry: its fields, the history of its credit hold from contract to
+// payment, and the signed text.
 
 import type { LedgerEntryRow } from '../../../http/api/ledger.ts'
 import { Command, Refusal, Table } from '../shared/components.tsx'
@@ -14,24 +14,24 @@ import { entryColumns, stepWords, toText } from './entry-text.tsx'
 
 const EntryChecks = later('EntryChecks', () => import('./entry-checks.tsx'))
 
-/** So far around an entry without a hold is looked for what refers to it, and the other way. */
+/** Range of neighboring entries searched for references when the entry has no credit hold. */
 const around = { before: 100, after: 100 }
-/** An entry stays as it is; what follows it comes slowly. */
-const lookEachMs = 60_000
+/** Entries are immutable and later entries arrive slowly, so polling is infrequent. */
+const pollIntervalMs = 60_000
 
 export function Entry({ index }: { index: number }): Shown {
   const from = Math.max(0, index - around.before)
   const { value: rows, error } = useAnswer<readonly LedgerEntryRow[]>(
     withQuery('v1/ledger/entries', { from, limit: index - from + around.after }),
-    lookEachMs,
+    pollIntervalMs,
   )
   const { value: notes } = useAnswer<Uint8Array>(
     withQuery('v1/ledger/notes', { from: index, limit: 1 }),
-    lookEachMs,
+    pollIntervalMs,
   )
   const { value: walk } = useAnswer<readonly LedgerEntryRow[]>(
     withQuery('v1/view/ledger/hold', { entry: index }),
-    lookEachMs,
+    pollIntervalMs,
   )
   if (error)
     return (
@@ -46,7 +46,7 @@ export function Entry({ index }: { index: number }): Shown {
     return (
       <>
         <h1>Entry {index}</h1>
-        <p class="empty">There is no such entry here.</p>
+        <p class="empty">Entry not found.</p>
       </>
     )
   const note = notes && (JSON.parse(new TextDecoder().decode(notes)) as { note: string }).note
@@ -58,7 +58,7 @@ export function Entry({ index }: { index: number }): Shown {
           {row.kind} <span class="id">entry {grouped(index)}</span>
         </h1>
         <p class="facts">
-          {row.from} to {toText(row)}, {row.number > 0 && `its statement ${grouped(row.number)}, `}
+          {row.from} to {toText(row)}, {row.number > 0 && `statement ${grouped(row.number)}, `}
           <time>{instant(row.body['at'])}</time>
         </p>
       </header>
@@ -74,7 +74,7 @@ export function Entry({ index }: { index: number }): Shown {
       {walk.length === 0 && <References row={row} rows={rows} />}
       {note && (
         <>
-          <h2>The signed text, letter by letter</h2>
+          <h2>Exact signed text</h2>
           <pre class="text" tabIndex={0} aria-label="the signed text">
             {plain(note)}
           </pre>
@@ -84,10 +84,14 @@ export function Entry({ index }: { index: number }): Shown {
       )}
       <div class="foot">
         <a href={linkTo('ledger')}>all entries</a>
-        {hold && <a href={linkTo('ledger', { hold: hold.sid.slice(0, 12) })}>those of its hold</a>}
-        {index > 0 && <a href={linkTo(`ledger/${index - 1}`)}>entry before</a>}
+        {hold && (
+          <a href={linkTo('ledger', { hold: hold.sid.slice(0, 12) })}>
+            entries of this credit hold
+          </a>
+        )}
+        {index > 0 && <a href={linkTo(`ledger/${index - 1}`)}>previous entry</a>}
         <a href={linkTo(`ledger/${index + 1}`)}>next entry</a>
-        <Command words={`gridnode ledger entries --from ${index} --limit 1 --full`} />
+        <Command line={`gridnode ledger entries --from ${index} --limit 1 --full`} />
       </div>
     </>
   )
@@ -95,7 +99,7 @@ export function Entry({ index }: { index: number }): Shown {
 
 function HoldWalk({ rows, index }: { rows: readonly LedgerEntryRow[]; index: number }): Shown {
   return (
-    <ol class="walk" aria-label="the hold, from its contract on">
+    <ol class="walk" aria-label="history of the credit hold">
       {rows.map((row) => {
         const { word, money } = stepWords(row)
         return (
@@ -139,7 +143,7 @@ function References({
     const found = isHash(value) ? near.get(value) : undefined
     return found ? [{ name, row: found }] : []
   })
-  const namedBy = rows.filter(
+  const referencedBy = rows.filter(
     ({ index: other, body }) =>
       other > row.index &&
       Object.entries(body).some(([name, value]) => name !== 'prev' && value === row.sid),
@@ -148,11 +152,11 @@ function References({
     <>
       {refersTo.length > 0 && (
         <>
-          <h2>It refers to</h2>
+          <h2>References</h2>
           <Table
-            label="what it refers to"
+            label="references"
             columns={[
-              { title: 'as', cell: ({ name }: Reference) => name },
+              { title: 'field', cell: ({ name }: Reference) => name },
               ...entryColumns.map((column) => ({
                 ...column,
                 cell: (one: Reference) => column.cell(one.row),
@@ -163,13 +167,13 @@ function References({
           />
         </>
       )}
-      {namedBy.length > 0 && (
+      {referencedBy.length > 0 && (
         <>
-          <h2>What refers to it</h2>
+          <h2>Referenced by</h2>
           <Table
-            label="what refers to it"
+            label="referenced by"
             columns={entryColumns}
-            rows={namedBy}
+            rows={referencedBy}
             keyOf={(one: LedgerEntryRow) => one.index}
           />
         </>

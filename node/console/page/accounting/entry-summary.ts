@@ -1,4 +1,4 @@
-// An entry of the ledger in few words, for lists. A kind without words of its own shows its fields.
+// Summarizes a ledger entry in one line, for lists. A kind without a template shows its fields.
 
 import type { LedgerEntryRow } from '../../../http/api/ledger.ts'
 import { plural } from '../shared/format.ts'
@@ -7,40 +7,40 @@ import { fieldsOf, valueText } from './entry-fields.ts'
 const textMax = 120
 const longHex = /\b([0-9a-f]{8})[0-9a-f]{24,56}\b/g
 
-/** Words in which `{name}` stands for a field. */
-const words: Readonly<Record<string, string>> = {
+/** Summary templates, in which `{name}` is replaced by a field. */
+const templates: Readonly<Record<string, string>> = {
   accept: '{amount} for hold {hold}',
   'contract offer': 'for job {job}',
   'contract agree': 'agrees to contract {contract}',
   credit: '{to} may owe {from} up to {limit}',
-  declined: 'does not agree to hold {hold}: {reason}',
+  declined: 'declines hold {hold}: {reason}',
   dispute: 'contests {contested} of hold {hold}: {reason}',
   federation: '{founder} founds {name}',
-  genesis: 'the first keys of {from}',
+  genesis: 'initial keys of {from}',
   held: 'agrees to hold {hold}',
-  hold: 'up to {amount} for {tasks}, by contract {contract}',
+  hold: 'up to {amount} for {tasks}, under contract {contract}',
   'policy admit': 'admits {admit}',
   'reconcile offer': 'has sent {issued} and received {received} statements',
-  'reconcile agree': 'agrees to comparison {reconcile}',
-  'resolve offer': 'would end hold {hold} at {amount}',
+  'reconcile agree': 'agrees to reconciliation {reconcile}',
+  'resolve offer': 'offers to resolve hold {hold} at {amount}',
   'resolve agree': 'agrees to offer {resolve}',
-  'resolve forgive': 'asks for only {amount} of hold {hold}',
-  'resolve ruling': 'ends hold {hold} at {amount} by a ruling',
-  'resolve clause': 'ends hold {hold} at {amount} by the clause of the contract',
+  'resolve forgive': 'reduces the claim on hold {hold} to {amount}',
+  'resolve ruling': 'resolves hold {hold} at {amount} by ruling',
+  'resolve clause': 'resolves hold {hold} at {amount} under the contract clause',
   'settle offer': '{payer} has paid {amount} (reference: {reference})',
   'settle agree': 'agrees to payment {settle}',
   'settle forgive': 'forgives {amount} (reference: {reference})',
-  tariff: '{core_hour} a core-hour, {gib_hour} a GiB-hour, {task} a task',
+  tariff: '{core_hour} per core-hour, {gib_hour} per GiB-hour, {task} per task',
   usage: 'claims {amount} for {tasks} of hold {hold}',
-  void: 'ends hold {hold}: {reason}',
+  void: 'voids hold {hold}: {reason}',
 }
 
-/** Hashes by their beginning. */
+/** Returns the summary of an entry, with hashes abbreviated. */
 export function says(row: LedgerEntryRow): string {
   const { kind, from, to, body } = row
   const kinds = [kind, `${kind} ${String(body['side'] ?? body['about'])}`]
   const form = kinds
-    .map((one) => (Object.hasOwn(words, one) ? words[one] : undefined))
+    .map((one) => (Object.hasOwn(templates, one) ? templates[one] : undefined))
     .find(Boolean)
   const field = (name: string): string => {
     const value = body[name]

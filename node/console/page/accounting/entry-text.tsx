@@ -1,4 +1,4 @@
-// The words for an entry of the ledger, in lists and by itself.
+// Labels and table columns for ledger entries.
 
 import type { LedgerEntryRow } from '../../../http/api/ledger.ts'
 import type { Column } from '../shared/components.tsx'
@@ -21,11 +21,11 @@ export const entryColumns: readonly Column<LedgerEntryRow>[] = [
   { title: 'kind', cell: kindLink },
   { title: 'from', cell: ({ from }) => from },
   { title: 'to', cell: toText },
-  { title: 'says', wide: true, cell: says },
-  { title: 'when', cell: ({ body }) => instant(body['at']) },
+  { title: 'summary', wide: true, cell: says },
+  { title: 'time', cell: ({ body }) => instant(body['at']) },
 ]
 
-/** A step on the way of a hold: what was said, and the money that it names. */
+/** Returns the label and amount of one step in the history of a credit hold. */
 export function stepWords({ kind, body }: LedgerEntryRow): { word: string; money: string } {
   const side = body['side']
   const word =

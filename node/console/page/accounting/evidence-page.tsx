@@ -1,4 +1,5 @@
-// Proofs that a site has lied: who, how, and what was signed twice, side by side.
+// The Evidence page: proofs of misbehavior by a site, with the conflicting signed notes side by
+// side.
 
 import type { EvidenceDocument, EvidenceRow } from '../../../http/api/jobs.ts'
 import { Command, Refusal, Table, type Column } from '../shared/components.tsx'
@@ -10,10 +11,10 @@ import { saveText } from '../shared/save.ts'
 import { instant, valueText } from './entry-fields.ts'
 import { differences, signedTexts, type Difference } from './evidence-texts.ts'
 
-const lookEachMs = 30_000
+const pollIntervalMs = 30_000
 
 export function Evidence({ id }: { id: string | undefined }): Shown {
-  const { value: rows, error } = useAnswer<readonly EvidenceRow[]>('v1/evidence', lookEachMs)
+  const { value: rows, error } = useAnswer<readonly EvidenceRow[]>('v1/evidence', pollIntervalMs)
   if (error)
     return (
       <>
@@ -29,21 +30,21 @@ export function Evidence({ id }: { id: string | undefined }): Shown {
       <h1>Evidence</h1>
       {id !== undefined && (
         <p class="refusal" role="alert">
-          There is no such proof here.
+          Proof not found.
         </p>
       )}
       {rows.length === 0 ? (
         <>
-          <p class="answer">There is no evidence against anybody.</p>
+          <p class="answer">There is no evidence against any site.</p>
           <p class="empty">
-            A site that signs two texts of which only one can be true would stand here, with both.
+            A site that signs two conflicting statements is listed here, with both statements.
           </p>
         </>
       ) : (
         <>
           <p class="answer">
-            These sites have signed what cannot be true. Each proof has the texts with their
-            signatures.
+            These sites have signed statements that cannot be true. Each proof contains the signed
+            statements.
           </p>
           <Table
             label="proofs"
@@ -54,8 +55,8 @@ export function Evidence({ id }: { id: string | undefined }): Shown {
         </>
       )}
       <div class="foot">
-        <a href={linkTo('ledger')}>the ledger</a>
-        <Command words="gridnode evidence" />
+        <a href={linkTo('ledger')}>ledger</a>
+        <Command line="gridnode evidence" />
       </div>
     </>
   )
@@ -70,8 +71,8 @@ const columns: readonly Column<EvidenceRow>[] = [
       </a>
     ),
   },
-  { title: 'what it did', wide: true, cell: ({ what }) => sentence(what) },
-  { title: 'found by', cell: ({ from }) => from || 'this site' },
+  { title: 'violation', wide: true, cell: ({ what }) => sentence(what) },
+  { title: 'detected by', cell: ({ from }) => from || 'this site' },
   { title: 'since', cell: ({ epochMs }) => instant(epochMs) },
   { title: 'credit', cell: ({ frozen }) => (frozen ? 'frozen' : 'granted') },
 ]
@@ -89,20 +90,22 @@ function Proof({ row: { id, accused, what, from, epochMs, frozen } }: { row: Evi
           {accused} {sentence(what)}
         </h1>
         <p class="facts">
-          Found by {from || 'this site'}, {instant(epochMs)}, and checked here.{' '}
-          {frozen ? `${accused} gets no new credit; debts stay.` : 'It was given credit again.'}
+          Detected by {from || 'this site'}, {instant(epochMs)}, and verified locally.{' '}
+          {frozen
+            ? `${accused} receives no new credit; existing debts remain.`
+            : 'Its credit has been restored.'}
         </p>
       </header>
       <p>
-        Talk to the administrators of {accused}: a stolen key signs lies, too. Only an administrator
-        here can give it credit again.
+        Contact the administrators of {accused}: its key may have been stolen. Only an administrator
+        of this site can restore its credit.
       </p>
       {error && <Refusal error={error} />}
       {differing.length > 0 && (
         <>
-          <h2>Where they differ</h2>
+          <h2>Differences</h2>
           <Table
-            label="where they differ"
+            label="differences"
             columns={differingColumns}
             rows={differing}
             keyOf={({ field }: Difference) => field}
@@ -129,20 +132,20 @@ function Proof({ row: { id, accused, what, from, epochMs, frozen } }: { row: Evi
                 saveText(value.document, `${accused}-${id.slice(0, 12)}.json`, 'application/json')
               }
             >
-              Save the proof
+              Download proof
             </button>
           </p>
-          <p class="note">Anybody can check it against exported ledgers, without a node:</p>
+          <p class="note">Anyone can verify it against exported ledgers, without a daemon:</p>
           <p>
             <Command
-              words={`gridnode evidence check ${accused}-${id.slice(0, 12)}.json --ledger DIR`}
+              line={`gridnode evidence check ${accused}-${id.slice(0, 12)}.json --ledger DIR`}
             />
           </p>
         </>
       )}
       <div class="foot">
         <a href={linkTo('ledger/evidence')}>all evidence</a>
-        <Command words={`gridnode evidence ${accused}`} />
+        <Command line={`gridnode evidence ${accused}`} />
       </div>
     </>
   )

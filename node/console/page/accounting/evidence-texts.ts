@@ -1,12 +1,12 @@
-// What a proof of a lie consists of: the texts that the accused has signed, and where they differ.
+// Extracts the signed notes from a proof of misbehavior and compares them.
 
 export interface SignedText {
-  /** Its part in the proof, such as `first`. */
+  /** Role of the text in the proof, such as `first`. */
   readonly name: string
   readonly text: string
 }
 
-/** `document`: as protocol/rules/ledger/evidence.ts encodes it. */
+/** @param document a proof as encoded by protocol/rules/ledger/evidence.ts */
 export function signedTexts(document: string): readonly SignedText[] {
   const { kind: _, ...parts } = JSON.parse(document) as Readonly<Record<string, unknown>>
   return Object.entries(parts).map(([name, part]) => {
@@ -22,20 +22,20 @@ export interface Difference {
   readonly second: string
 }
 
-/** Fields that two statements say differently; none for texts of another form. */
+/** Returns the fields in which two statements differ, or none if a text is not a statement. */
 export function differences(first: string, second: string): readonly Difference[] {
   const [one, two] = [first, second].map(bodyOf)
   if (!one || !two) return []
   return [...new Set([...Object.keys(one), ...Object.keys(two)])].toSorted().flatMap((field) => {
-    const [left, right] = [one, two].map((body) => wordsOf(body[field]))
+    const [left, right] = [one, two].map((body) => formatValue(body[field]))
     return left === right ? [] : [{ field, first: left!, second: right! }]
   })
 }
 
-const wordsOf = (value: unknown): string =>
+const formatValue = (value: unknown): string =>
   value === undefined ? '' : typeof value === 'string' ? value : JSON.stringify(value)
 
-/** The second line of a statement. */
+/** Parses the body of a statement, which is its second line. */
 function bodyOf(text: string): Readonly<Record<string, unknown>> | undefined {
   try {
     const body: unknown = JSON.parse(text.split('\n')[1] ?? '')

@@ -1,5 +1,5 @@
-// That a member has lied stands on every page for auditors: ledgers may hold all the same, because
-// each has one of the two texts.
+// Warns auditors that there is evidence against a site. The ledgers may still pass verification,
+// because each contains only one of the conflicting statements.
 
 import type { EvidenceRow } from '../../../http/api/jobs.ts'
 import { sentence } from '../shared/format.ts'
@@ -7,26 +7,26 @@ import type { Shown } from '../shared/html.ts'
 import { useAnswer } from '../shared/live.ts'
 import { linkTo } from '../shared/route.ts'
 
-const lookEachMs = 60_000
+const pollIntervalMs = 60_000
 
-/** Kinds of evidence that consist of two conflicting signed texts. */
+/** Kinds of evidence that consist of two conflicting signed notes. */
 const equivocations: ReadonlySet<string> = new Set(['fork_head', 'fork_leaf', 'double_number'])
 
-/** @param hold all ledgers were checked, and none has a fault */
+/** @param hold whether all ledgers passed verification */
 export function EvidenceWarning({ hold = false }: { hold?: boolean }): Shown {
-  const { value: rows = [] } = useAnswer<readonly EvidenceRow[]>('v1/evidence', lookEachMs)
+  const { value: rows = [] } = useAnswer<readonly EvidenceRow[]>('v1/evidence', pollIntervalMs)
   return (
     <ul class="findings">
       {rows.map(({ id, accused, kind, what }) => (
         <li class="critical" key={id}>
           <p>
-            <b>There is proof that {accused} has lied:</b> it {sentence(what)}.{' '}
-            <a href={linkTo(`ledger/evidence/${id}`)}>See both texts</a>
+            <b>There is proof that {accused} misbehaved:</b> it {sentence(what)}.{' '}
+            <a href={linkTo(`ledger/evidence/${id}`)}>View proof</a>
             {hold && equivocations.has(kind) && (
               <>
                 <br />
-                Each ledger holds by itself all the same: {accused} signed two texts, and each
-                ledger has only one of them.
+                Each ledger is still valid on its own: {accused} signed two conflicting statements,
+                and each ledger contains only one of them.
               </>
             )}
           </p>

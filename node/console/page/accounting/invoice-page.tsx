@@ -1,5 +1,5 @@
-// The account with another site over a month or all of it, worked out in the browser from the
-// ledger: the sums of `gridnode invoice`.
+// The account with another site for one month or all time, computed from the ledger in the browser.
+// The totals match `gridnode invoice`.
 
 import { useEffect, useState } from 'preact/hooks'
 import { openHistory } from '../../../../protocol/accounting/history.ts'
@@ -30,9 +30,9 @@ import { invoiceCommand } from './commands.ts'
 import { accountOrders } from './ledger-actions.ts'
 import { SayButton } from './statement-button.tsx'
 
-const notesEach = 1_000
+const notesPerRequest = 1_000
 const monthsShown = 12
-const lookEachMs = 10_000
+const pollIntervalMs = 10_000
 
 export function InvoiceOf({ place: { words, query }, who: { isAdmin } }: PageProps): Shown {
   const them = words[1] ?? ''
@@ -43,7 +43,7 @@ export function InvoiceOf({ place: { words, query }, who: { isAdmin } }: PagePro
     const show = (now: Invoice | string): void => {
       if (!stop.signal.aborted) setFound(now)
     }
-    invoiceOf(them as SiteName, month, { signal: stop.signal, tell: show }).then(
+    invoiceOf(them as SiteName, month, { signal: stop.signal, onProgress: show }).then(
       show,
       (error: unknown) => show(error instanceof Error ? error.message : String(error)),
     )
@@ -61,10 +61,10 @@ export function InvoiceOf({ place: { words, query }, who: { isAdmin } }: PagePro
       <h1>Account with {plain(them)}</h1>
       <div class="bar">
         <label>
-          when{' '}
+          period{' '}
           <select onChange={choose}>
             <option value="" selected={month === undefined}>
-              all of the ledger
+              all time
             </option>
             {(month === undefined || months.includes(month) ? months : [month, ...months]).map(
               (one) => (
@@ -86,18 +86,18 @@ export function InvoiceOf({ place: { words, query }, who: { isAdmin } }: PagePro
           {plain(found ?? 'reading the ledger')}
         </p>
       )}
-      <Questions them={them} />
-      {isAdmin && <Orders them={them} />}
+      <PendingItems them={them} />
+      {isAdmin && <AccountActions them={them} />}
       <div class="foot">
         <a href={linkTo('accounts')}>all accounts</a>
-        <Command words={invoiceCommand(them, month)} />
+        <Command line={invoiceCommand(them, month)} />
       </div>
     </>
   )
 }
 
 function Head({ invoice }: { invoice: Invoice }): Shown {
-  const { value: terms } = useAnswer<InvoiceTerms>('v1/billing', lookEachMs)
+  const { value: terms } = useAnswer<InvoiceTerms>('v1/billing', pollIntervalMs)
   if (!terms) return <></>
   const head = invoiceHead(invoice, terms, Date.now())
   const name = `invoice-${head?.number ?? invoice.them}.csv`
@@ -122,29 +122,29 @@ function Head({ invoice }: { invoice: Invoice }): Shown {
           class="plain"
           onClick={() => saveCsv(invoiceCsv(invoice, head), name)}
         >
-          Save as CSV
+          Download CSV
         </button>
       </p>
     </>
   )
 }
 
-/** What the other site asks now, whatever the period. */
-function Questions({ them }: { them: string }): Shown {
-  const { value = [] } = useAnswer<readonly OpenRow[]>('v1/ledger/open', lookEachMs)
+/** Lists the other site's pending requests, regardless of the selected period. */
+function PendingItems({ them }: { them: string }): Shown {
+  const { value = [] } = useAnswer<readonly OpenRow[]>('v1/ledger/open', pollIntervalMs)
   const rows = value.filter((row) => row.site === them && waitsForUs(row))
   return (
     <>
       {rows.length > 0 && (
         <>
-          <h2>What waits for an answer</h2>
+          <h2>Awaiting a response</h2>
           <ul class="checks">
             {rows.map((row) => (
               <li key={row.sid}>{sentence(questionText(row))}</li>
             ))}
           </ul>
           <p>
-            <a href={linkTo('accounts')}>See the questions</a>
+            <a href={linkTo('accounts')}>View pending items</a>
           </p>
         </>
       )}
@@ -152,20 +152,20 @@ function Questions({ them }: { them: string }): Shown {
   )
 }
 
-function Orders({ them }: { them: string }): Shown {
-  const { value } = useAnswer<LedgerSummary>('v1/ledger', lookEachMs)
-  const [said, setSaid] = useState('')
+function AccountActions({ them }: { them: string }): Shown {
+  const { value } = useAnswer<LedgerSummary>('v1/ledger', pollIntervalMs)
+  const [message, setMessage] = useState('')
   const pair = value?.pairs.find(({ site }) => site === them)
   return (
     <>
-      <div class="orders more" role="group" aria-label="orders for this account">
+      <div class="orders more" role="group" aria-label="account actions">
         {pair &&
           accountOrders(pair).map((order) => (
-            <SayButton key={order.title} order={order} told={setSaid} />
+            <SayButton key={order.title} order={order} onRecorded={setMessage} />
           ))}
       </div>
       <p class="said" role="status">
-        {said && plain(`Said on the ledger: ${said}.`)}
+        {message && plain(`Recorded in the ledger: ${message}.`)}
       </p>
     </>
   )
@@ -174,7 +174,10 @@ function Orders({ them }: { them: string }): Shown {
 async function invoiceOf(
   them: SiteName,
   month: string | undefined,
-  { signal, tell }: { readonly signal: AbortSignal; readonly tell: (text: string) => void },
+  {
+    signal,
+    onProgress,
+  }: { readonly signal: AbortSignal; readonly onProgress: (text: string) => void },
 ): Promise<Invoice | string> {
   const { site, entries, pairs } = await ask<LedgerSummary>('v1/ledger', { signal })
   if (!pairs.some((pair) => pair.site === them)) return `There is no account with ${them}.`
@@ -184,20 +187,20 @@ async function invoiceOf(
       ? { fromEpochMs: 0, untilEpochMs: Number.MAX_SAFE_INTEGER }
       : { fromEpochMs: monthStart(month), untilEpochMs: monthStart(monthAfter(month)) }
   const [history, writer] = [openHistory(us), openInvoice({ us, them, period })]
-  for (let from = 0; from < entries; from += notesEach) {
-    const lines = await ask<Uint8Array>(`v1/ledger/notes?from=${from}&limit=${notesEach}`, {
+  for (let from = 0; from < entries; from += notesPerRequest) {
+    const lines = await ask<Uint8Array>(`v1/ledger/notes?from=${from}&limit=${notesPerRequest}`, {
       signal,
     })
     for (const line of new TextDecoder().decode(lines).split('\n')) {
       if (line === '') continue
       const { index, note } = JSON.parse(line) as LedgerNote
       const parsed = parseStatement(note)
-      if (!parsed.ok) return `Entry ${index} is no statement that this version knows.`
+      if (!parsed.ok) return `Entry ${index} is not a statement that this version supports.`
       const { sid, statement } = parsed.value
       for (const event of history.take({ index, sid, statement })) writer.take(event)
     }
-    tell(
-      `reading the ledger: ${grouped(Math.min(entries, from + notesEach))} of ${grouped(
+    onProgress(
+      `reading the ledger: ${grouped(Math.min(entries, from + notesPerRequest))} of ${grouped(
         entries,
       )} entries`,
     )
@@ -205,12 +208,12 @@ async function invoiceOf(
   const written = writer.result(history)
   return written.ok
     ? written.value
-    : `There are more than ${grouped(written.refusal.max)} items; choose a month.`
+    : `There are more than ${grouped(written.refusal.max)} items; select a month.`
 }
 
 const amountOf = (amount: bigint): Shown => <Money amount={String(amount)} />
 
-/** Who owes it; the sum itself without a sign. */
+/** Describes a balance as a debtor, a creditor and an unsigned amount. */
 function balanceText({ us, them }: Invoice, balance: bigint): string {
   if (balance === 0n) return 'nothing is owed'
   const [debtor, creditor] = balance > 0n ? [them, us] : [us, them]
@@ -221,7 +224,7 @@ function balanceText({ us, them }: Invoice, balance: bigint): string {
 function Sums({ invoice }: { invoice: Invoice }): Shown {
   const { us, them, lines, settlements, owedToUs, owedByUs, open } = invoice
   const rows: (readonly [string, string])[] = [
-    ['before', balanceText(invoice, invoice.openingBalance)],
+    ['opening balance', balanceText(invoice, invoice.openingBalance)],
   ]
   for (const [host, home, sums] of [
     [us, them, owedToUs],
@@ -231,7 +234,7 @@ function Sums({ invoice }: { invoice: Invoice }): Shown {
     if (sums.lines > 0) {
       const granted = sums.granted > 0n ? `, ${sum(sums.granted)} of it paid by allocations` : ''
       rows.push([
-        `${host} ran for ${home}`,
+        `usage at ${host} by ${home}`,
         `${sum(sums.amount)}, ${plural(sums.lines, 'item')}${granted}`,
       ])
     }
@@ -263,10 +266,10 @@ function Sums({ invoice }: { invoice: Invoice }): Shown {
           part.length > 0 && (
             <>
               <h2>
-                What {host} ran for {home}
+                Usage at {host} by {home}
               </h2>
               <Table
-                label={`what ${host} ran`}
+                label={`usage at ${host}`}
                 columns={lineColumns}
                 rows={part}
                 keyOf={({ accepted }: InvoiceLine) => accepted.index}
@@ -315,7 +318,7 @@ const settledColumns: readonly Column<Settled>[] = [
   { title: 'agreed', cell: ({ said }) => instant(said.at) },
   { title: 'entry', number: true, cell: ({ said }) => entryLink(said.index) },
   { title: 'by', cell: ({ debtor }) => debtor },
-  { title: 'how', cell: ({ how }) => how },
+  { title: 'method', cell: ({ how }) => how },
   { title: 'reference', wide: true, cell: ({ reference }) => plain(reference) },
   { title: 'credits', number: true, cell: ({ amount }) => amountOf(amount) },
 ]

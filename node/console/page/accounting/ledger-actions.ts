@@ -1,5 +1,5 @@
-// What an administrator can say on the ledger with a button: the commands that the node names for
-// something open, and those about a whole account.
+// The ledger actions that an administrator can trigger with a button: the commands that the daemon
+// suggests for an open item, and actions on an entire account.
 
 import { parseCredits } from '../../../../protocol/base/units.ts'
 import type { LedgerSummary, OpenRow } from '../../../http/api/ledger.ts'
@@ -12,19 +12,19 @@ export interface Field {
   readonly kind: 'credits' | 'text' | 'lines' | readonly (readonly [value: string, text: string])[]
 }
 
-/** The values of its fields; amounts are microcredits. */
-type Given = Readonly<Record<string, string>>
+/** Form values by field name. Amounts are in microcredits. */
+type FormValues = Readonly<Record<string, string>>
 
 export interface LedgerOrder {
-  /** On the button; it ends in `…` when there is something to fill in. */
+  /** Button label. It ends in `…` if the action opens a form. */
   readonly title: string
   readonly fields: readonly Field[]
-  /** Above the fields: what it is about. */
+  /** Heading above the form fields. */
   readonly heading?: string
-  /** What it comes to, before it is said. */
+  /** Summary of the effect, shown before confirmation. */
   readonly short?: string
-  /** As `POST v1/ledger/word` takes it, or `v1/credit`. */
-  body(given: Given): { readonly verb: string } & Given
+  /** Builds the request body for `POST v1/ledger/word` or `v1/credit`. */
+  body(given: FormValues): { readonly verb: string } & FormValues
 }
 
 const amountField = (name: string, label: string, amount: bigint | string): Field => ({
@@ -37,36 +37,38 @@ const amountField = (name: string, label: string, amount: bigint | string): Fiel
 export const isBeyondReports = ({ asks, reported = asks }: OpenRow): boolean =>
   BigInt(asks) > BigInt(reported)
 
-/** @param todo such as `accept 0eb3fcf7a1b2c3d4`; undefined: there is no button for it */
+/**
+ * Returns the action for a suggested command, or undefined if it has no button.
+ *
+ * @param todo such as `accept 0eb3fcf7a1b2c3d4`
+ */
 export function orderFor(row: OpenRow, todo: string): LedgerOrder | undefined {
   const [verb, first = '', second = ''] = todo.split(' ')
   const [hold, way] = first.startsWith('--') ? [second, first] : [first, second]
   const { site, asks, accepted, reported = accepted, amount } = row
-  const most = BigInt(asks) - BigInt(accepted)
+  const remaining = BigInt(asks) - BigInt(accepted)
   switch (`${verb} ${way}`.trim()) {
     case 'accept':
       return {
         title: `Accept ${hundredths(asks)} cr`,
         fields: [],
-        short: `You will accept ${hundredths(asks)} cr.${
-          !isBeyondReports(row)
-            ? ''
-            : ` ${site} has reported work for only ${hundredths(reported)} cr.`
-        }`,
+        short:
+          `You will accept ${hundredths(asks)} ` +
+          `cr.${!isBeyondReports(row) ? '' : ` ${site} has reported usage of only ${hundredths(reported)} cr.`}`,
         body: () => ({ verb: 'accept', hold, amount: asks }),
       }
     case 'dispute --contest': {
       const beyond = BigInt(asks) - BigInt(reported)
       return {
         title: 'Dispute…',
-        heading: `Dispute the claim of ${site} of ${hundredths(asks)} cr, hold ${hold.slice(0, 8)}`,
+        heading: `Dispute the claim of ${hundredths(asks)} cr by ${site}, hold ${hold.slice(0, 8)}`,
         fields: [
           amountField(
             'contested',
-            'credits that this site does not owe',
-            beyond > 0n && beyond < most ? beyond : most,
+            'disputed amount in credits',
+            beyond > 0n && beyond < remaining ? beyond : remaining,
           ),
-          { name: 'reason', label: 'why, for both ledgers', kind: 'text' },
+          { name: 'reason', label: 'reason, recorded in both ledgers', kind: 'text' },
         ],
         body: (given) => ({ verb: 'dispute', hold, doc: '', ...given }),
       }
@@ -74,7 +76,7 @@ export function orderFor(row: OpenRow, todo: string): LedgerOrder | undefined {
     case 'resolve --offer':
       return {
         title: 'Offer an amount…',
-        fields: [amountField('amount', 'credits for which it would be over', reported)],
+        fields: [amountField('amount', 'offered amount in credits', reported)],
         body: (given) => ({ verb: 'offer', hold, ...given }),
       }
     case 'resolve --agree':
@@ -86,14 +88,14 @@ export function orderFor(row: OpenRow, todo: string): LedgerOrder | undefined {
       }
     case 'resolve --clause':
       return {
-        title: 'Call for the contract’s clause',
+        title: 'Invoke the contract clause',
         fields: [],
         body: () => ({ verb: 'clause', hold }),
       }
     case 'resolve --ruling':
       return {
-        title: 'Bring a ruling…',
-        fields: [{ name: 'note', label: 'the text that the arbiter has signed', kind: 'lines' }],
+        title: 'Submit a ruling…',
+        fields: [{ name: 'note', label: 'ruling signed by the arbiter', kind: 'lines' }],
         body: (given) => ({ verb: 'ruling', hold, ...given }),
       }
     case 'settle --agree':
@@ -106,8 +108,8 @@ export function orderFor(row: OpenRow, todo: string): LedgerOrder | undefined {
       return verb !== 'forgive'
         ? undefined
         : {
-            title: 'Ask for less…',
-            fields: [amountField('amount', 'credits that this site gives up', most)],
+            title: 'Reduce the claim…',
+            fields: [amountField('amount', 'credits to forgive', remaining)],
             body: (given) => ({ verb: 'forgive_claim', hold, ...given }),
           }
   }
@@ -115,12 +117,12 @@ export function orderFor(row: OpenRow, todo: string): LedgerOrder | undefined {
 
 type Pair = LedgerSummary['pairs'][number]
 
-/** About the account with a site, whatever is open. */
+/** Returns the actions on the account with a site, independent of open items. */
 export function accountOrders({ site, balance, theyOweLimit }: Pair): readonly LedgerOrder[] {
   const owed = BigInt(balance)
   const reference: Field = {
     name: 'reference',
-    label: 'its name in your books, such as a bank’s number; used once',
+    label: 'unique payment reference, such as a bank transaction ID',
     kind: 'text',
   }
   const owedText = owed < 0n ? -owed : owed
@@ -130,7 +132,7 @@ export function accountOrders({ site, balance, theyOweLimit }: Pair): readonly L
       fields: [
         {
           name: 'payer',
-          label: 'who has paid, outside of gridnode',
+          label: 'payer (paid outside gridnode)',
           kind:
             owed > 0n
               ? [
@@ -148,7 +150,7 @@ export function accountOrders({ site, balance, theyOweLimit }: Pair): readonly L
       body: (given) => ({ verb: 'settle', site, ...given }),
     },
     {
-      title: 'Change its credit…',
+      title: 'Change credit limit…',
       fields: [amountField('limit', `credits that ${site} may owe this site`, theyOweLimit)],
       body: (given) => ({ verb: 'credit', site, ...given }),
     },
@@ -159,23 +161,23 @@ export function accountOrders({ site, balance, theyOweLimit }: Pair): readonly L
             fields: [
               amountField(
                 'amount',
-                `credits of ${credits(balance)} that ${site} need not pay`,
+                `credits to forgive, of the ${credits(balance)} that ${site} owes`,
                 owed,
               ),
               reference,
             ],
-            body: (given: Given) => ({ verb: 'forgive_balance', site, ...given }),
+            body: (given: FormValues) => ({ verb: 'forgive_balance', site, ...given }),
           },
         ]
       : []),
   ]
 }
 
-/** Undefined: all is filled in. Else which field is not, and what it expects. */
+/** Validates and parses form values. `wrong` describes the first invalid field, if any. */
 export function readFields(
   fields: readonly Field[],
-  typed: Given,
-): { readonly given: Given; readonly wrong?: string } {
+  typed: FormValues,
+): { readonly given: FormValues; readonly wrong?: string } {
   const given: Record<string, string> = {}
   for (const { name, label, kind } of fields) {
     const text = (typed[name] ?? '').trim()
@@ -183,8 +185,8 @@ export function readFields(
     if (kind === 'credits' && amount === undefined) {
       return { given, wrong: `${label}: expected credits such as 100 or 0.5` }
     }
-    if (text === '') return { given, wrong: `${label}: expected some words` }
-    // A signed text is taken letter by letter.
+    if (text === '') return { given, wrong: `${label}: a value is required` }
+    // A signed text must not be trimmed.
     given[name] = amount === undefined ? (kind === 'lines' ? typed[name]! : text) : String(amount)
   }
   return { given }

@@ -1,8 +1,8 @@
-// Checks ledgers in the browser, by the code of `gridnode verify`.
+// Verifies ledgers in the browser with the code of `gridnode verify`.
 //
-// Invariants: nothing is said before this browser has judged the known signatures rightly. The
-// browser's own Ed25519 is quick, and some take signatures that do not hold under the rules of
-// protocol/base/crypto.ts; so its yes counts only for a sound key, and for no R of small order.
+// Invariants: no result is reported until the browser has passed the signature self-test. Native
+// Ed25519 is fast, but some browsers accept signatures that protocol/base/crypto.ts rejects, so it
+// is used only for valid keys and never for an R of small order.
 
 import type { LogFiles } from '../../../../protocol/accounting/verify/log-files.ts'
 import {
@@ -20,13 +20,13 @@ import { checkPublicKey, fromHex, toHex, verify } from '../../../../protocol/bas
 import { checkMemory } from './browser-memory.ts'
 import { signatureVectors } from './signature-vectors.ts'
 
-type Judge = (signed: Signed) => boolean | Promise<boolean>
+type SignatureVerifier = (signed: Signed) => boolean | Promise<boolean>
 
 export interface Judged {
-  /** Of the known signatures, those that were judged rightly. */
+  /** Number of test vectors that gave the expected result. */
   readonly right: number
   readonly of: number
-  /** By the browser itself, which is quick. */
+  /** Whether the browser's fast native Ed25519 passed. */
   readonly isQuick: boolean
 }
 
@@ -46,7 +46,7 @@ async function keyOf(publicKey: Uint8Array): Promise<CryptoKey> {
 
 const smallR = `01${'0'.repeat(62)}`
 
-async function quick({ publicKey, message, signature }: Signed): Promise<boolean> {
+async function verifyNative({ publicKey, message, signature }: Signed): Promise<boolean> {
   if (signature.length !== 64 || toHex(signature.subarray(0, 32)) === smallR) return false
   if (!checkPublicKey(publicKey).ok) return false
   return crypto.subtle.verify(
@@ -57,49 +57,53 @@ async function quick({ publicKey, message, signature }: Signed): Promise<boolean
   )
 }
 
-const exact = ({ publicKey, message, signature }: Signed): boolean =>
+const verifyStrict = ({ publicKey, message, signature }: Signed): boolean =>
   verify(publicKey, message, signature)
 
-async function rightOnes(judge: Judge): Promise<number> {
+async function countPassed(verifier: SignatureVerifier): Promise<number> {
   let right = 0
   for (const { holds, publicKey, message, signature } of signatureVectors) {
     const [key, text, signed] = [publicKey, message, signature].map((hex) => fromHex(hex)!)
-    const said = await Promise.resolve(
-      judge({
+    const result = await Promise.resolve(
+      verifier({
         publicKey: key!,
         message: text!,
         signature: signed!,
       }),
     ).catch(() => undefined)
-    if (said === holds) right++
+    if (result === holds) right++
   }
   return right
 }
 
-let judged: Promise<Judged> | undefined
+let selfTest: Promise<Judged> | undefined
 
 export function judgeBrowser(): Promise<Judged> {
-  return (judged ??= (async () => {
+  return (selfTest ??= (async () => {
     const of = signatureVectors.length
-    return { right: await rightOnes(exact), of, isQuick: (await rightOnes(quick)) === of }
+    return {
+      right: await countPassed(verifyStrict),
+      of,
+      isQuick: (await countPassed(verifyNative)) === of,
+    }
   })())
 }
 
-/** @throws when this browser misjudges signatures, or has too little memory */
+/** @throws if the browser fails the signature self-test or has too little memory */
 export async function checkLedgers(
   inputs: readonly LogFiles[],
   options: { readonly signal?: AbortSignal; readonly onProgress?: (at: Progress) => void } = {},
 ): Promise<VerifyReport> {
   const { right, of, isQuick } = await judgeBrowser()
   if (right !== of) {
-    throw new Error(`this browser has judged ${of - right} of ${of} known signatures wrongly`)
+    throw new Error(`this browser failed ${of - right} of ${of} signature self-tests`)
   }
   const plain = openPlainPool()
   const pool = isQuick
     ? {
         ...plain,
         check: async (batch: SignatureBatch) =>
-          Uint8Array.from(await Promise.all(signedIn(batch).map(quick)), (holds) =>
+          Uint8Array.from(await Promise.all(signedIn(batch).map(verifyNative)), (holds) =>
             holds ? 1 : 0,
           ),
       }

@@ -1,17 +1,17 @@
-// Where the page finds the files of ledgers: at the node, and in folders or archives that somebody
-// drops in.
+// Reads ledger files from the daemon, or from directories and archives that the user drops on the
+// page.
 
 import type { LogFiles } from '../../../../protocol/accounting/verify/log-files.ts'
 import { limits } from '../../../../protocol/base/limits.ts'
 import { ask, Refused } from '../shared/session.ts'
 
-/** A site's log, read live through this node. */
+/** Returns a site's ledger files, read live through the local daemon. */
 export function siteFiles(site: string): LogFiles {
   return {
     name: `${site} (live)`,
     async read(path, bytesMax) {
-      const asked = `v1/sites/${site}/log?path=${encodeURIComponent(path)}`
-      const bytes = await ask<Uint8Array>(asked).catch((error: unknown) => {
+      const url = `v1/sites/${site}/log?path=${encodeURIComponent(path)}`
+      const bytes = await ask<Uint8Array>(url).catch((error: unknown) => {
         if (error instanceof Refused && error.code === 'not_found') return undefined
         throw error
       })
@@ -20,7 +20,10 @@ export function siteFiles(site: string): LogFiles {
   }
 }
 
-/** A site that does not answer is left out, and the report says so. */
+/**
+ * Returns whether a site's ledger is reachable. Unreachable sites are skipped and listed in the
+ * report.
+ */
 export function isThere(site: string): Promise<boolean> {
   return siteFiles(site)
     .read('checkpoint', 1)
@@ -37,19 +40,22 @@ interface Named {
 
 const filesMax = 200_000
 
-/** Each folder with a file `checkpoint` is a ledger, as `gridnode ledger export` writes it. */
+/**
+ * Finds the ledgers among the files: every directory with a `checkpoint` file, as written by
+ * `gridnode ledger export`.
+ */
 export async function ledgersIn(given: readonly Named[]): Promise<readonly LogFiles[]> {
   const files = new Map<string, Blob>()
   for (const { path, file } of given) {
     const all = /\.(tar|tgz|tar\.gz)$/.test(path) ? await filesOfTar(file) : [{ path, file }]
     for (const one of all) files.set(one.path.replace(/^(\.?\/)+/, ''), one.file)
-    if (files.size > filesMax) throw new Error(`more than ${filesMax} files; give fewer ledgers`)
+    if (files.size > filesMax) throw new Error(`more than ${filesMax} files; select fewer ledgers`)
   }
-  const folders = [...files.keys()]
+  const directories = [...files.keys()]
     .filter((path) => /(^|\/)checkpoint$/.test(path))
     .map((path) => path.slice(0, -'checkpoint'.length))
     .toSorted()
-  if (folders.length === 0) {
+  if (directories.length === 0) {
     return [
       {
         name: given[0]?.path.split('/')[0] ?? 'nothing',
@@ -57,39 +63,39 @@ export async function ledgersIn(given: readonly Named[]): Promise<readonly LogFi
       },
     ]
   }
-  const bytesOf = rememberFiles(files)
-  return folders.map((folder) => ({
-    name: folder.replace(/\/$/, '') || 'the ledger',
+  const bytesOf = cacheFiles(files)
+  return directories.map((directory) => ({
+    name: directory.replace(/\/$/, '') || 'the ledger',
     async read(path, bytesMax) {
-      const bytes = await bytesOf(folder + path, bytesMax + 1)
+      const bytes = await bytesOf(directory + path, bytesMax + 1)
       return bytes?.subarray(0, bytesMax + 1)
     },
   }))
 }
 
 const smallBytes = 1024 * 1024
-const rememberedMax = 64
+const cachedFilesMax = 64
 
-/** An audit looks into the same small files again and again, and each look at the disk is slow. */
-function rememberFiles(files: ReadonlyMap<string, Blob>) {
+/** Caches small files, because an audit reads them repeatedly and each disk read is slow. */
+function cacheFiles(files: ReadonlyMap<string, Blob>) {
   const known = new Map<string, Promise<Uint8Array>>()
   return async (path: string, bytes: number): Promise<Uint8Array | undefined> => {
-    const remembered = known.get(path)
-    if (remembered) return remembered
+    const cached = known.get(path)
+    if (cached) return cached
     const file = files.get(path)
     if (!file) return undefined
     const read = async (part: Blob) => new Uint8Array(await part.arrayBuffer())
     if (file.size > smallBytes) return read(file.slice(0, bytes))
-    if (known.size >= rememberedMax) known.clear()
+    if (known.size >= cachedFilesMax) known.clear()
     const found = read(file)
     known.set(path, found)
     return found
   }
 }
 
-/** What a drop has in it, folders with all that is below them. */
+/** Lists the dropped files, including the contents of directories recursively. */
 export async function filesDropped(items: DataTransferItemList): Promise<readonly Named[]> {
-  // The list is gone after the first wait.
+  // The browser invalidates the list after the first await.
   const entries = [...items].flatMap((item) => item.webkitGetAsEntry() ?? [])
   const found: Named[] = []
   const walk = async (entry: FileSystemEntry): Promise<void> => {
@@ -118,14 +124,15 @@ export async function filesDropped(items: DataTransferItemList): Promise<readonl
 const blockBytes = 512
 const tarBytesMax = 4 * 1024 ** 3
 
-/** Plain files of a tar archive, also of one that gzip has packed. */
+/** Lists the regular files in a tar archive, which may be compressed with gzip. */
 async function filesOfTar(packed: Blob): Promise<readonly Named[]> {
   const head = new Uint8Array(await packed.slice(0, 2).arrayBuffer())
   const isZipped = head[0] === 0x1f && head[1] === 0x8b
   const tar = isZipped
     ? await new Response(packed.stream().pipeThrough(new DecompressionStream('gzip'))).blob()
     : packed
-  if (tar.size > tarBytesMax) throw new Error('the archive is too large; drop its folder instead')
+  if (tar.size > tarBytesMax)
+    throw new Error('the archive is too large; drop the extracted directory instead')
   const found: Named[] = []
   let longName = ''
   for (let at = 0; at + blockBytes <= tar.size && found.length <= filesMax;) {

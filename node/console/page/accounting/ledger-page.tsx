@@ -1,4 +1,4 @@
-// The ledger of the site: its entries, by kind, site and hold.
+// The Ledger page: the site's entries, filtered by kind, site and credit hold.
 
 import type { StatementKind } from '../../../../protocol/rules/ledger/statement.ts'
 import type { FederationResponse } from '../../../http/api/jobs.ts'
@@ -14,7 +14,7 @@ import { Entry } from './entry-page.tsx'
 import { entryColumns } from './entry-text.tsx'
 import { EvidenceWarning } from './evidence-warning.tsx'
 
-const lookEachMs = 10_000
+const pollIntervalMs = 10_000
 const Evidence = later('Evidence', () => import('./evidence-page.tsx'))
 
 const kinds: readonly StatementKind[] = [
@@ -42,10 +42,10 @@ const kinds: readonly StatementKind[] = [
 ]
 
 export function Ledger({ place }: PageProps): Shown {
-  const [, word = '', id] = place.words
-  if (word === 'evidence') return <Evidence id={id} />
-  return /^\d{1,15}$/.test(word) ? (
-    <Entry key={word} index={Number(word)} />
+  const [, segment = '', id] = place.words
+  if (segment === 'evidence') return <Evidence id={id} />
+  return /^\d{1,15}$/.test(segment) ? (
+    <Entry key={segment} index={Number(segment)} />
   ) : (
     <Entries query={place.query} />
   )
@@ -55,11 +55,11 @@ function Entries({ query }: Pick<PageProps['place'], 'query'>): Shown {
   const [kind, site, until] = ['kind', 'site', 'until'].map((name) => query.get(name) ?? '')
   const hold = query.get('hold') ?? ''
   const which = { kind, site, hold }
-  const { value: summary, error } = useAnswer<LedgerSummary>('v1/ledger', lookEachMs)
-  const { value: federation } = useAnswer<FederationResponse>('v1/federation', lookEachMs)
+  const { value: summary, error } = useAnswer<LedgerSummary>('v1/ledger', pollIntervalMs)
+  const { value: federation } = useAnswer<FederationResponse>('v1/federation', pollIntervalMs)
   const { value: page, error: unread } = useAnswer<EntriesPage>(
     withQuery('v1/view/ledger', { ...which, until }),
-    lookEachMs,
+    pollIntervalMs,
   )
   if (error)
     return (
@@ -72,7 +72,7 @@ function Entries({ query }: Pick<PageProps['place'], 'query'>): Shown {
   const cosigned = federation?.cosigned ?? []
   const witnesses = cosigned.map(
     ({ site: witness, size, seconds }) =>
-      `${witness} signed ${grouped(size)} of them at ${clockText(seconds * 1_000)}`,
+      `${witness} cosigned ${grouped(size)} of them at ${clockText(seconds * 1_000)}`,
   )
   const choose =
     (name: keyof typeof which) =>
@@ -82,9 +82,9 @@ function Entries({ query }: Pick<PageProps['place'], 'query'>): Shown {
         [name]: (event.target as HTMLSelectElement).value.trim().toLowerCase(),
       })
     }
-  const option = (word: string, chosen: string | undefined): Shown => (
-    <option value={word} selected={word === chosen}>
-      {word || 'all'}
+  const option = (value: string, chosen: string | undefined): Shown => (
+    <option value={value} selected={value === chosen}>
+      {value || 'all'}
     </option>
   )
   return (
@@ -92,34 +92,32 @@ function Entries({ query }: Pick<PageProps['place'], 'query'>): Shown {
       <h1>Ledger</h1>
       <p class="answer">
         {plural(summary.entries, 'entry', 'entries')} of {summary.site}.{' '}
-        {witnesses.length === 0
-          ? 'No other site has signed its head yet.'
-          : `${witnesses.join('; ')}.`}{' '}
-        <a href={linkTo('verify')}>Check it</a>
+        {witnesses.length === 0 ? 'No witness has cosigned it yet.' : `${witnesses.join('; ')}.`}{' '}
+        <a href={linkTo('verify')}>Verify</a>
       </p>
       <EvidenceWarning />
       <div class="bar">
         <label>
           kind{' '}
           <select onChange={choose('kind')}>
-            {['', ...kinds].map((word) => option(word, kind))}
+            {['', ...kinds].map((value) => option(value, kind))}
           </select>
         </label>
         <label>
-          with{' '}
+          site{' '}
           <select onChange={choose('site')}>
-            {['', ...summary.pairs.map((pair) => pair.site).toSorted()].map((word) =>
-              option(word, site),
+            {['', ...summary.pairs.map((pair) => pair.site).toSorted()].map((value) =>
+              option(value, site),
             )}
           </select>
         </label>
         <label>
-          hold{' '}
+          credit hold{' '}
           <Typed
             id="search"
             value={hold}
             size={18}
-            placeholder="how its id begins"
+            placeholder="ID prefix"
             autocapitalize="off"
             autocomplete="off"
             spellcheck={false}
@@ -139,8 +137,8 @@ function Entries({ query }: Pick<PageProps['place'], 'query'>): Shown {
         ) : (
           <p class="empty">
             {page.next === undefined
-              ? 'There is no such entry.'
-              : `There is no such entry from ${grouped(page.next)} on.`}
+              ? 'No matching entries.'
+              : `No matching entries since entry ${grouped(page.next)}.`}
           </p>
         ))}
       <div class="foot">
@@ -155,10 +153,10 @@ function Entries({ query }: Pick<PageProps['place'], 'query'>): Shown {
             void download('/v1/view/ledger/export', `${summary.site}.tar`).catch(() => {})
           }
         >
-          Save the ledger
+          Download ledger
         </button>
         <a href={linkTo('ledger/evidence')}>evidence</a>
-        <Command words="gridnode ledger entries" />
+        <Command line="gridnode ledger entries" />
       </div>
     </>
   )

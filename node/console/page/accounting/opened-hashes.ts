@@ -1,5 +1,5 @@
-// Opens the hashes in one entry of a ledger by files of private documents, with the code of
-// `gridnode verify --documents`, and says what each document holds.
+// Matches the hashes in a ledger entry against private documents, with the code of `gridnode verify
+// --documents`, and summarizes each document.
 
 import { documentLines } from '../../../../protocol/accounting/verify/document-lines.ts'
 import { shellWord } from '../../../../protocol/base/shell-word.ts'
@@ -16,16 +16,16 @@ import { plural } from '../shared/format.ts'
 export interface OpenedHash {
   readonly kind: PrivateDocument['kind']
   readonly hash: string
-  /** How the document contradicts the entry; undefined: it does not. */
+  /** How the document contradicts the entry; undefined if it matches. */
   readonly mismatch: string | undefined
   readonly says: string
 }
 
 export interface Opening {
   readonly opened: readonly OpenedHash[]
-  /** Documents that belong to other entries. */
+  /** Number of documents that belong to other entries. */
   readonly others: number
-  /** The first line that is no document. */
+  /** Error for the first line that is not a valid document. */
   readonly unread?: string
 }
 
@@ -34,38 +34,38 @@ export interface DocumentFile {
   readonly bytes: AsyncIterable<Uint8Array>
 }
 
-/** A digest has a document for each task of a day. */
+/** Maximum number of matching documents shown. A digest has one for each task of a day. */
 const openedMax = 100
 
-/** @param before what was claimed of the entry's hold until then */
+/** @param before the usage claimed on the entry's credit hold before this entry */
 export async function openHashes(
   note: string,
   before: UsageTotal | undefined,
   files: readonly DocumentFile[],
 ): Promise<Opening> {
   const entry = parseStatement(note)
-  if (!entry.ok) return { opened: [], others: 0, unread: 'the entry itself cannot be read' }
-  // Home and host both have the job's document.
+  if (!entry.ok) return { opened: [], others: 0, unread: 'cannot parse the entry' }
+  // Deduplicates by text, because both the home and the host store the job document.
   const opened = new Map<string, OpenedHash>()
   let others = 0
   let unread: string | undefined
   for (const { name, bytes } of files) {
     for await (const { number, text, read } of documentLines(bytes)) {
       if ('detail' in read) {
-        unread ??= `line ${number} of ${name} is no document: ${read.detail}`
+        unread ??= `line ${number} of ${name} is not a valid document: ${read.detail}`
         continue
       }
       const [found] = openDocuments([read]).open(entry.value.statement, before)
       if (!found) others += 1
       else if (opened.size < openedMax || found.mismatch !== undefined) {
-        opened.set(text, { ...found, says: saysOf(text) })
+        opened.set(text, { ...found, says: summarizeDocument(text) })
       }
     }
   }
   return { opened: [...opened.values()], others, ...(unread !== undefined && { unread }) }
 }
 
-function saysOf(line: string): string {
+function summarizeDocument(line: string): string {
   const parsed = parseDocument(line)
   if (!parsed.ok) return ''
   const document = parsed.value
@@ -74,7 +74,7 @@ function saysOf(line: string): string {
       const job = readJob(document.note)
       if (!job.ok) return document.note
       const { user, name, tasks, cores, script, args } = job.value.document
-      const size = `tasks ${tasks}, each ${plural(cores, 'core')}`
+      const size = `tasks ${tasks}, ${plural(cores, 'core')} each`
       const given = args.length === 0 ? '' : `\narguments: ${args.map(shellWord).join(' ')}`
       return `${name}, signed by ${user}: ${size}${given}\n\n${script}`
     }
@@ -104,6 +104,6 @@ function taskText({
   readonly core_s: number
   readonly gib_s: number
 }): string {
-  const end = how === '' ? 'not ended' : how === 'exited' ? `exit code ${exit_code}` : how
+  const end = how === '' ? 'not finished' : how === 'exited' ? `exit code ${exit_code}` : how
   return `task ${task}: ${end}, ${plural(core_s, 'core-second')}, ${plural(gib_s, 'GiB-second')}`
 }

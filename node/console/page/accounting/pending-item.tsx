@@ -1,5 +1,5 @@
-// Something in the ledger that waits for a word of this site: who asks for what, how long there is
-// to answer, and the answers as buttons.
+// Shows a ledger item that awaits this site's response: the request, the time left and the
+// available actions.
 
 import type { OpenRow } from '../../../http/api/ledger.ts'
 import { Command } from '../shared/components.tsx'
@@ -12,11 +12,11 @@ import { SayButton } from './statement-button.tsx'
 export function Question({
   row,
   isAdmin,
-  told,
+  onRecorded,
 }: {
   row: OpenRow
   isAdmin: boolean
-  told: (detail: string) => void
+  onRecorded: (detail: string) => void
 }): Shown {
   const { kind, sid, reported, asks, dueEpochMs, pastDue, detail, todo } = row
   const left =
@@ -24,42 +24,42 @@ export function Question({
       ? ''
       : pastDue
         ? `past due for ${age(dueEpochMs)}`
-        : `${age(Date.now(), dueEpochMs)} left to answer`
+        : `${age(Date.now(), dueEpochMs)} left to respond`
   return (
     <li class={pastDue ? 'critical' : 'warning'}>
       <p>
         <b>{sentence(questionText(row))}</b>
         {reported !== undefined &&
           reported !== asks &&
-          `, ${
-            isBeyondReports(row) ? 'but has reported work for only' : 'and has reported work for'
-          } ${hundredths(reported)} cr`}
+          ', ' +
+            `${isBeyondReports(row) ? 'but has reported usage of only' : 'and has reported usage of'} ` +
+            `${hundredths(reported)} cr`}
         . <span class="note">{left}</span>
       </p>
       {kind !== 'payment' && (
         <p class="note">
-          Hold <span class="id">{sid.slice(0, 8)}</span>: {sentence(detail)}
+          Credit hold <span class="id">{sid.slice(0, 8)}</span>: {sentence(detail)}
         </p>
       )}
       {kind === 'payment' && (
         <p class="note">
-          If that is not true, do not agree: without your word the balance stays as it is. Ask{' '}
-          {row.site} about it.
+          If this is incorrect, do not agree: the balance changes only with your confirmation.
+          Contact {row.site} about it.
         </p>
       )}
       {isAdmin && (
-        <div class="orders" role="group" aria-label="answers">
-          {todo.map((words, at) => {
-            const order = orderFor(row, words)
-            return order ? (
+        <div class="orders" role="group" aria-label="responses">
+          {todo.map((command, at) => {
+            const action = orderFor(row, command)
+            return action ? (
               <SayButton
-                key={words}
-                order={order}
-                told={told}
+                key={command}
+                order={action}
+                onRecorded={onRecorded}
                 isLikely={at === 0 && !isBeyondReports(row)}
               />
             ) : (
-              <Command key={words} words={`gridnode ledger ${words}`} />
+              <Command key={command} line={`gridnode ledger ${command}`} />
             )
           })}
         </div>

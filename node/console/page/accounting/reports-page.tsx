@@ -1,4 +1,4 @@
-// What jobs have used and cost, as a table and as a file: the question is in the address.
+// The Reports page: job usage and cost as a table or a CSV file. The query is stored in the URL.
 
 import { useMemo } from 'preact/hooks'
 import { hoursText, reportCsv } from '../../../../protocol/accounting/report-csv.ts'
@@ -15,13 +15,13 @@ import { saveCsv } from '../shared/save.ts'
 import { AmountBar } from './amount-bar.tsx'
 import { reportCommand } from './commands.ts'
 
-const whose = {
+const scopeLabels = {
   own: 'our users\u2019 jobs',
   others: 'other sites\u2019 jobs here',
-  here: 'all that ran here',
+  here: 'all jobs run here',
 } as const
 
-/** Of these columns one can ask for a single value. */
+/** Columns that can be filtered by a single value. */
 const filters = ['home', 'site', 'user', 'project', 'queue'] as const
 
 export function Reports({ place: { query }, who: { isAdmin, user } }: PageProps): Shown {
@@ -74,7 +74,7 @@ export function Reports({ place: { query }, who: { isAdmin, user } }: PageProps)
       </select>
     </label>
   )
-  const turn = (column: string): void => {
+  const toggle = (column: string): void => {
     const left = by.includes(column) ? by.filter((one) => one !== column) : [...by, column]
     go({ by: (left.length === 0 ? ['month'] : left).join() })
   }
@@ -90,11 +90,11 @@ export function Reports({ place: { query }, who: { isAdmin, user } }: PageProps)
     <>
       <h1>Reports</h1>
       <div class="bar">
-        {choice('period', 'when', isOther ? [...periods, [period, plain(period)]] : periods)}
-        {isAdmin && choice('for', 'what', Object.entries(whose))}
+        {choice('period', 'period', isOther ? [...periods, [period, plain(period)]] : periods)}
+        {isAdmin && choice('for', 'jobs', Object.entries(scopeLabels))}
         <fieldset>
-          <legend class="unseen">by</legend>
-          <span aria-hidden="true">by</span>
+          <legend class="unseen">group by</legend>
+          <span aria-hidden="true">group by</span>
           {reportGroups
             .filter((column) => isAdmin || (column !== 'home' && column !== 'user'))
             .map((column) => (
@@ -102,7 +102,7 @@ export function Reports({ place: { query }, who: { isAdmin, user } }: PageProps)
                 <input
                   type="checkbox"
                   checked={by.includes(column)}
-                  onChange={() => turn(column)}
+                  onChange={() => toggle(column)}
                 />{' '}
                 {column}
               </label>
@@ -111,18 +111,18 @@ export function Reports({ place: { query }, who: { isAdmin, user } }: PageProps)
       </div>
       {Object.keys(only).length > 0 && (
         <p>
-          Only
+          Filtered by
           {Object.entries(only).map(([name, value]) => (
             <>
               {' '}
-              {name} <b>{plain(value)}</b> (<a href={at({ [name]: '' })}>all</a>)
+              {name} <b>{plain(value)}</b> (<a href={at({ [name]: '' })}>clear</a>)
             </>
           ))}
         </p>
       )}
       {!months && (
         <p class="refusal" role="alert">
-          Expected a month such as 2026-03, months such as 2026-01..2026-03, or a year.
+          Expected a month such as 2026-03, a range such as 2026-01..2026-03, or a year.
         </p>
       )}
       {error && <Refusal error={error} />}
@@ -136,26 +136,26 @@ export function Reports({ place: { query }, who: { isAdmin, user } }: PageProps)
             class="plain"
             onClick={() => saveCsv(reportCsv(value), `report-${value.site}.csv`)}
           >
-            Save as CSV
+            Download CSV
           </button>
         )}
-        <Command words={command} />
+        <Command line={command} />
       </div>
     </>
   )
 }
 
 type Row = ReportResponse['rows'][number]
-/** To the same report of that value alone. */
+/** Returns a link to the same report, filtered by one value. */
 type LinkFor = (column: string, value: string) => string
 
 function Sums({ report, linkFor }: { report: ReportResponse; linkFor: LinkFor }): Shown {
   const { by, rows, total, unlisted, since, scope } = report
   const columns = useMemo(() => columnsOf(report, linkFor), [report])
   if (rows.length === 0 && !unlisted) {
-    return <p class="empty">Nothing has run then that is counted.</p>
+    return <p class="empty">No usage was recorded in this period.</p>
   }
-  const last = { ...total, of: by.map((_, at) => (at === 0 ? 'in all' : ' ')) }
+  const last = { ...total, of: by.map((_, at) => (at === 0 ? 'total' : ' ')) }
   return (
     <>
       <p class="answer">
@@ -171,21 +171,21 @@ function Sums({ report, linkFor }: { report: ReportResponse; linkFor: LinkFor })
       {unlisted && (
         <p class="note">
           <Money amount={unlisted.amount} /> cr more for {grouped(unlisted.tasks)} tasks of jobs
-          that are not kept one by one
+          that are not itemized
         </p>
       )}
       <p class="note">
-        {since === undefined ? 'Months' : `Counted since ${monthText(since)}; months`} are in UTC.
+        {since === undefined ? 'Months' : `Recorded since ${monthText(since)}; months`} are in UTC.
       </p>
     </>
   )
 }
 
-/** What is little by the hour is said in seconds. */
+/** Formats usage in core-hours, or in core-seconds if it is small. */
 const workText = (coreSeconds: number): string =>
   coreSeconds < 360 ? plural(coreSeconds, 'core-second') : `${hoursText(coreSeconds, 1)} core-hours`
 
-/** `December 2026` for `2026-12` */
+/** Formats `2026-12` as `December 2026`. */
 const monthText = (month: string): string =>
   `${monthNames[Number(month.slice(5, 7)) - 1]} ${month.slice(0, 4)}`
 const monthNames = [
@@ -208,8 +208,8 @@ function columnsOf(
   linkFor: LinkFor,
 ): readonly Column<Row>[] {
   const amounts = rows.map(({ amount }) => amount)
-  // Of few hours a tenth says nothing.
-  const places = total.coreSeconds < 36_000 ? 3 : 1
+  // Small totals need more decimal places.
+  const decimals = total.coreSeconds < 36_000 ? 3 : 1
   return [
     ...by.map((title, at) => ({
       title,
@@ -225,7 +225,7 @@ function columnsOf(
     })),
     { title: 'tasks', number: true, cell: ({ tasks }) => grouped(tasks) },
     { title: 'failed', number: true, cell: ({ failed }) => grouped(failed) },
-    { title: 'core-hours', number: true, cell: (row) => hoursText(row.coreSeconds, places) },
+    { title: 'core-hours', number: true, cell: (row) => hoursText(row.coreSeconds, decimals) },
     { title: 'used', number: true, cell: usedText },
     ...(total.gpuSeconds === undefined
       ? []
@@ -233,11 +233,11 @@ function columnsOf(
           {
             title: 'GPU-hours',
             number: true,
-            cell: ({ gpuSeconds = 0 }: Row) => hoursText(gpuSeconds, places),
+            cell: ({ gpuSeconds = 0 }: Row) => hoursText(gpuSeconds, decimals),
           },
         ]),
     ...(scope === 'own' ? [{ title: 'wait', number: true, cell: waitText }] : []),
-    { title: 'GiB-hours', number: true, cell: (row) => hoursText(row.gibSeconds, places) },
+    { title: 'GiB-hours', number: true, cell: (row) => hoursText(row.gibSeconds, decimals) },
     {
       title: scope === 'own' ? 'cost' : 'earned',
       number: true,

@@ -1,6 +1,6 @@
-// Signatures with what is to be said of them, the same as in test/vectors: m is the message, k the
-// key and s the signature, in pieces. A browser that judges one of them wrongly says nothing about
-// ledgers.
+// Ed25519 test vectors with their expected results, identical to those in test/vectors. Lines hold
+// parts of the message (m), key (k) and signature (s). A browser that fails one of them does not
+// verify ledgers.
 
 export interface SignatureVector {
   readonly holds: boolean

@@ -1,5 +1,5 @@
-// A button that has the site say something on the ledger. It shows the whole statement first,
-// because what was said cannot be taken back.
+// A button that records a statement in the ledger. It previews the full statement first, because a
+// statement cannot be revoked.
 
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { DraftedResponse, LedgerEntryRow, SpokenResponse } from '../../../http/api/ledger.ts'
@@ -12,46 +12,46 @@ import { fieldsOf, valueText } from './entry-fields.ts'
 import { toText } from './entry-text.tsx'
 import { readFields, type Field, type LedgerOrder } from './ledger-actions.ts'
 
-interface Sure {
+interface Preview {
   readonly body: ReturnType<LedgerOrder['body']>
   readonly drafted: DraftedResponse
 }
 
-/** `told` gets the sentence that says what has come of it. */
+/** `onRecorded` is called with a message that describes the result. */
 export function SayButton({
   order,
   isLikely = false,
-  told,
+  onRecorded,
 }: {
   order: LedgerOrder
   isLikely?: boolean
-  told: (detail: string) => void
+  onRecorded: (detail: string) => void
 }): Shown {
   const { title, fields, heading: about, short } = order
-  const [sure, setSure] = useState<Sure>()
+  const [preview, setPreview] = useState<Preview>()
   const [error, setError] = useState<Refused>()
   const [isBusy, setBusy] = useState(false)
   const dialog = useRef<HTMLDialogElement>(null)
   const heading = useRef<HTMLHeadingElement>(null)
-  // The button that had the focus is gone.
-  useEffect(() => sure && heading.current?.focus(), [sure])
+  // Moves the focus to the heading, because the focused button was removed.
+  useEffect(() => preview && heading.current?.focus(), [preview])
   const during = (work: Promise<void>): void => {
     setBusy(true)
     setError(undefined)
     work
       .catch((cause: unknown) =>
         setError(
-          cause instanceof Refused ? cause : new Refused('away', 'The site does not answer.'),
+          cause instanceof Refused ? cause : new Refused('away', 'The site is not responding.'),
         ),
       )
       .finally(() => setBusy(false))
   }
   const draft = async (given: Readonly<Record<string, string>>): Promise<void> => {
     const body = order.body(given)
-    setSure({ body, drafted: await ask<DraftedResponse>('v1/view/ledger/draft', { body }) })
+    setPreview({ body, drafted: await ask<DraftedResponse>('v1/view/ledger/draft', { body }) })
   }
   const open = (): void => {
-    setSure(undefined)
+    setPreview(undefined)
     dialog.current?.showModal()
     if (fields.length === 0) during(draft({}))
   }
@@ -65,43 +65,44 @@ export function SayButton({
     if (wrong === undefined) during(draft(given))
     else setError(new Refused('malformed', wrong))
   }
-  const say = async ({ body }: Sure): Promise<void> => {
+  const issue = async ({ body }: Preview): Promise<void> => {
     const { verb, ...rest } = body
     const detail =
       verb === 'credit'
-        ? (await ask('v1/credit', { body: rest }), `${rest['site']} has another limit now`)
+        ? (await ask('v1/credit', { body: rest }),
+          `the credit limit of ${rest['site']} was changed`)
         : (await ask<SpokenResponse>('v1/ledger/word', { body })).detail
     dialog.current?.close()
-    told(detail)
+    onRecorded(detail)
     lookAgain()
   }
-  const words = title.replace('…', '')
+  const label = title.replace('…', '')
   return (
     <>
       <button type="button" class={isLikely ? 'plain strong' : 'plain'} onClick={open}>
         {title}
       </button>
-      <dialog ref={dialog} aria-label={words}>
-        {sure ? (
+      <dialog ref={dialog} aria-label={label}>
+        {preview ? (
           <>
             <h2 tabIndex={-1} ref={heading}>
-              {sure.drafted.statements.length === 0
-                ? 'This was said before, and nothing new is said.'
-                : 'This will stand in both ledgers for ever:'}
+              {preview.drafted.statements.length === 0
+                ? 'This is already recorded; no new statement is issued.'
+                : 'This will be recorded permanently in both ledgers:'}
             </h2>
-            {sure.drafted.statements.map((row) => (
+            {preview.drafted.statements.map((row) => (
               <Statement row={row} />
             ))}
             <p>
-              {sure.drafted.statements.length === 0
-                ? `${plain(sure.drafted.detail)}.`
-                : (short ?? `You will have said: ${plain(sure.drafted.detail)}.`)}
+              {preview.drafted.statements.length === 0
+                ? `${plain(preview.drafted.detail)}.`
+                : (short ?? `Result: ${plain(preview.drafted.detail)}.`)}
             </p>
           </>
         ) : (
           fields.length > 0 && (
-            <form id={`say-${words}`} onSubmit={read}>
-              <h2>{plain(about ?? words)}</h2>
+            <form id={`say-${label}`} onSubmit={read}>
+              <h2>{plain(about ?? label)}</h2>
               <div class="form">
                 {fields.map((field) => (
                   <Input field={field} />
@@ -112,32 +113,32 @@ export function SayButton({
         )}
         {error && <Refusal error={error} />}
         <p class="choices">
-          {sure ? (
+          {preview ? (
             <button
               type="button"
               class="plain strong"
               disabled={isBusy}
-              onClick={() => during(say(sure))}
+              onClick={() => during(issue(preview))}
             >
-              {words}
+              {label}
             </button>
           ) : (
             fields.length > 0 && (
-              <button class="plain strong" form={`say-${words}`} disabled={isBusy}>
-                Show the statement
+              <button class="plain strong" form={`say-${label}`} disabled={isBusy}>
+                Preview statement
               </button>
             )
           )}
-          {sure && fields.length > 0 && (
+          {preview && fields.length > 0 && (
             <>
               {' '}
-              <button type="button" class="plain" onClick={() => setSure(undefined)}>
+              <button type="button" class="plain" onClick={() => setPreview(undefined)}>
                 Back
               </button>
             </>
           )}{' '}
           <button type="button" class="plain" onClick={() => dialog.current?.close()}>
-            Leave it
+            Close
           </button>
         </p>
       </dialog>

@@ -1,4 +1,4 @@
-// A person's money: what they may still spend, what their jobs hold, what they have spent.
+// The Usage page: a user's remaining allowance, reserved credit and spending.
 
 import { lostOf } from '../../../../protocol/accounting/failed-task-cost.ts'
 import { reportCsv } from '../../../../protocol/accounting/report-csv.ts'
@@ -41,34 +41,33 @@ export function Money({ who }: PageProps): Shown {
   if (error)
     return (
       <>
-        <h1>Money</h1>
+        <h1>Usage</h1>
         <Refusal error={error} />
       </>
     )
-  if (!value) return <h1>Money</h1>
+  if (!value) return <h1>Usage</h1>
   const { allowances, held, dearest, days, lost, lostBy } = value
   const isFree = allowances.length === 0
   const heldNow = sumOf(held)
   const projects = spent ? projectsOf(spent, held, month) : []
   const spentNow = sumOf(spent?.rows.filter(({ of: [one] }) => one === month) ?? [])
   const lostText =
-    BigInt(lost) > 0n &&
-    ` In the last 30 days, about ${hundredths(lost)} cr went to` + ' tasks that failed.'
+    BigInt(lost) > 0n && ` Failed tasks cost about ${hundredths(lost)} cr in the last 30 days.`
   return (
     <>
-      <h1>Money</h1>
+      <h1>Usage</h1>
       {allowances.map((row) => (
         <p class="answer">{leftText(row)}</p>
       ))}
       <p class={isFree ? 'answer' : ''}>
-        {hundredths(spentNow)} cr spent this month, {hundredths(heldNow)} cr held for jobs that are
-        open.{lostText}
-        {isFree && ' Nothing limits what you spend here.'}
+        {hundredths(spentNow)} cr spent this month, {hundredths(heldNow)} cr reserved for unfinished
+        jobs.{lostText}
+        {isFree && ' You have no spending limit at this site.'}
       </p>
       {days.some(({ amount }) => amount !== '0') && <DayBars days={days} />}
       {allowances.length > 0 && (
         <Table
-          label="what pays for your jobs"
+          label="allowances and allocations"
           columns={allowanceColumns}
           rows={allowances}
           keyOf={({ project }: AllowanceRow) => project ?? ''}
@@ -76,9 +75,9 @@ export function Money({ who }: PageProps): Shown {
       )}
       {lostBy.length > 0 && (
         <>
-          <h2>Spent for nothing, in 30 days</h2>
+          <h2>Cost of failed tasks, last 30 days</h2>
           <Table
-            label="jobs with tasks that failed"
+            label="jobs with failed tasks"
             columns={lostColumns}
             rows={lostBy}
             keyOf={({ job }: LostRow) => job}
@@ -87,9 +86,9 @@ export function Money({ who }: PageProps): Shown {
       )}
       {dearest.length > 0 && (
         <>
-          <h2>Dearest jobs</h2>
+          <h2>Most expensive jobs</h2>
           <Table
-            label="dearest jobs"
+            label="most expensive jobs"
             columns={jobColumns}
             rows={dearest}
             keyOf={({ job }: JobSummary) => job}
@@ -119,14 +118,14 @@ export function Money({ who }: PageProps): Shown {
           <button
             type="button"
             class="plain"
-            onClick={() => saveCsv(reportCsv(spent), `money-${who.user}.csv`)}
+            onClick={() => saveCsv(reportCsv(spent), `usage-${who.user}.csv`)}
           >
-            Save as CSV
+            Download CSV
           </button>
         )}
         <a href={linkTo('reports', { by: 'month,project' })}>all months</a>
         <a href={linkTo('ledger')}>ledger</a>
-        <Command words="gridnode account" />
+        <Command line="gridnode account" />
       </div>
     </>
   )
@@ -146,30 +145,34 @@ function leftText(row: AllowanceRow): Shown {
     </>
   ) : (
     <>
-      You may still spend {hundredths(row.left)} cr{from} until{' '}
+      You can still spend {hundredths(row.left)} cr{from} until{' '}
       <span class="whole">{lastDay(row)}</span>.
     </>
   )
 }
 
-/** What becomes of jobs when an allowance is spent. */
-const then = { stop: 'jobs wait', slow: 'jobs go last', warn: 'only told' } as const
+/** What happens to jobs when an allowance is exhausted. */
+const exhaustedLabels = {
+  stop: 'jobs wait',
+  slow: 'lowest priority',
+  warn: 'warning only',
+} as const
 
 const amountOf = (amount: string | undefined): Shown | string =>
   amount === undefined ? '–' : <Amount amount={amount} />
 
-const thenText = ({ beyond, of }: AllowanceRow): string =>
-  of === undefined ? then[beyond] : 'asks for more'
+const exhaustedText = ({ beyond, of }: AllowanceRow): string =>
+  of === undefined ? exhaustedLabels[beyond] : 'requests more'
 
 const allowanceColumns: readonly Column<AllowanceRow>[] = [
-  { title: 'pays from', cell: ({ project }) => <b>{plain(project ?? 'own allowance')}</b> },
-  { title: 'gets', number: true, cell: ({ gets }) => amountOf(gets) },
-  { title: 'each', cell: ({ of, period }) => (of === undefined ? period : '–') },
+  { title: 'source', cell: ({ project }) => <b>{plain(project ?? 'personal allowance')}</b> },
+  { title: 'limit', number: true, cell: ({ gets }) => amountOf(gets) },
+  { title: 'period', cell: ({ of, period }) => (of === undefined ? period : '–') },
   { title: 'spent', number: true, cell: ({ spent }) => amountOf(spent) },
-  { title: 'held', number: true, cell: ({ held }) => amountOf(held) },
-  { title: 'left', number: true, cell: ({ left }) => amountOf(left) },
+  { title: 'reserved', number: true, cell: ({ held }) => amountOf(held) },
+  { title: 'remaining', number: true, cell: ({ left }) => amountOf(left) },
   { title: 'until', cell: lastDay },
-  { title: 'when spent', wide: true, cell: thenText },
+  { title: 'when exhausted', wide: true, cell: exhaustedText },
 ]
 
 interface ProjectRow {
@@ -204,9 +207,9 @@ function projectsOf(
 
 const projectColumns = (rows: readonly ProjectRow[]): readonly Column<ProjectRow>[] => [
   { title: 'project', cell: ({ project }) => plain(project) || 'none' },
-  { title: 'held now', number: true, cell: ({ held }) => amountOf(held) },
+  { title: 'reserved', number: true, cell: ({ held }) => amountOf(held) },
   { title: 'spent this month', number: true, cell: ({ thisMonth }) => amountOf(thisMonth) },
-  { title: 'in 12 months', number: true, cell: ({ inAll }) => amountOf(inAll) },
+  { title: 'last 12 months', number: true, cell: ({ inAll }) => amountOf(inAll) },
   {
     title: 'share',
     wide: true,
@@ -237,16 +240,16 @@ function monthsOf({ rows }: ReportResponse): readonly MonthRow[] {
 }
 
 function monthColumns(spent: ReportResponse): readonly Column<MonthRow>[] {
-  const most = monthsOf(spent).map(({ amount }) => amount)
+  const amounts = monthsOf(spent).map(({ amount }) => amount)
   return [
     { title: 'month', cell: ({ month }) => month },
     { title: 'tasks', number: true, cell: ({ tasks }) => grouped(tasks) },
     { title: 'spent', number: true, cell: ({ amount }) => amountOf(amount) },
-    { title: 'for failed tasks', number: true, cell: ({ lost }) => amountOf(lost) },
+    { title: 'failed tasks', number: true, cell: ({ lost }) => amountOf(lost) },
     {
       title: 'share',
       wide: true,
-      cell: ({ amount }) => <AmountBar amount={amount} of={most} />,
+      cell: ({ amount }) => <AmountBar amount={amount} of={amounts} />,
     },
   ]
 }
@@ -262,7 +265,7 @@ const jobLink = ({ job, name }: { readonly job: string; readonly name: string })
 
 const lostColumns: readonly Column<LostRow>[] = [
   { title: 'job', cell: jobLink },
-  { title: 'lost', number: true, cell: ({ lost }) => amountOf(lost) },
+  { title: 'cost of failures', number: true, cell: ({ lost }) => amountOf(lost) },
   { title: 'spent', number: true, cell: ({ spent }) => amountOf(spent) },
   {
     title: 'failed',
@@ -270,9 +273,9 @@ const lostColumns: readonly Column<LostRow>[] = [
     cell: ({ failed, tasks }) => `${grouped(failed)} of ${grouped(tasks)}`,
   },
   {
-    title: 'why',
+    title: 'reason',
     wide: true,
-    cell: ({ cause, note }) => sentence(cause ?? note ?? 'the job is forgotten'),
+    cell: ({ cause, note }) => sentence(cause ?? note ?? 'the job was purged'),
   },
 ]
 

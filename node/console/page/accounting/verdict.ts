@@ -9,11 +9,14 @@ export interface Verdict {
   readonly detail: string
 }
 
-/** `members`: the federation's sites, if known. Sites that the ledgers trade with count too. */
+/**
+ * Summarizes a report. Sites that appear in the ledgers are expected in addition to `members`, the
+ * federation's known sites.
+ */
 export function verdictOf(report: VerifyReport, members: readonly string[]): Verdict {
   const { verdict, findings, findingsMore, logs, pairs } = report
   if (verdict === 'broken') {
-    const detail = `${plural(findings.length + findingsMore, 'fault')}.`
+    const detail = `${plural(findings.length + findingsMore, 'error')}.`
     return { kind: 'failed', headline: 'Failed', detail }
   }
   const checked = new Set<string>(logs.map(({ site }) => site))
@@ -34,7 +37,7 @@ export function verdictOf(report: VerifyReport, members: readonly string[]): Ver
     kind: 'incomplete',
     headline: `Incomplete: ${checked.size} of ${plural(total, 'ledger')}`,
     detail: [
-      ...(checked.size > 0 ? [`No fault in ${entries}.`] : []),
+      ...(checked.size > 0 ? [`No errors in ${entries}.`] : []),
       ...(missing.length > 0 ? [`Not checked: ${missing.join(', ')}.`] : []),
       ...(verdict === 'unusable' ? ['An input is not a ledger.'] : []),
     ].join(' '),

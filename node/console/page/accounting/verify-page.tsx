@@ -1,5 +1,5 @@
-// Checks ledgers in the browser: those of the federation as their nodes serve them, or exports that
-// somebody drops in. Says by which page that was done, because the page comes from a node, too.
+// The Verify page: verifies the federation's live ledgers, or dropped exports, in the browser. It
+// also states where the page came from, because a daemon serves it.
 
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { verifyLive } from '../../../../protocol/accounting/verify/live.ts'
@@ -30,7 +30,7 @@ import type { Judged } from './ledger-check.ts'
 import { filesDropped, isThere, ledgersIn, siteFiles } from './ledger-files.ts'
 import { verdictOf } from './verdict.ts'
 
-/** The one that runs, or what has come of the last one. */
+/** The verification in progress, or the result of the last one. */
 type Check =
   | { readonly kind: 'runs'; readonly sinceMs: number; readonly at?: Progress }
   | { readonly kind: 'done'; readonly seconds: number; readonly report: VerifyReport }
@@ -39,14 +39,14 @@ type Check =
 type Found = Awaited<ReturnType<typeof filesDropped>>
 
 export function Verify(): Shown {
-  const [judged, setJudged] = useState<Judged>()
+  const [selfTest, setSelfTest] = useState<Judged>()
   const [check, setCheck] = useState<Check>()
   const [members, setMembers] = useState<readonly string[]>([])
   const checker = useRef<Checker>(undefined)
   const checkerNow = (): Checker => {
     if (!checker.current) {
       checker.current = openChecker()
-      checker.current.judged.then(setJudged, () => {})
+      checker.current.judged.then(setSelfTest, () => {})
     }
     return checker.current
   }
@@ -85,10 +85,10 @@ export function Verify(): Shown {
     run(async (verify) => {
       const { site, pairs } = await ask<LedgerSummary>('v1/ledger')
       setMembers(pairs.map((pair) => pair.site))
-      const there = await Promise.all(
+      const reachable = await Promise.all(
         pairs.map(async ({ site: other }) => ((await isThere(other)) ? [other] : [])),
       )
-      return verifyLive([site, ...there.flat()], (sites) => verify(sites.map(siteFiles)))
+      return verifyLive([site, ...reachable.flat()], (sites) => verify(sites.map(siteFiles)))
     })
   const checkFiles = (files: Found | Promise<Found>): void => {
     setMembers([])
@@ -109,16 +109,16 @@ export function Verify(): Shown {
     <div onDragOver={(event: Event) => event.preventDefault()} onDrop={dropped}>
       <h1>Verify</h1>
       <p class="answer" role="status">
-        {answerOf(check, members)}
+        {statusOf(check, members)}
       </p>
       <div class="bar">
         {!isOffline && (
           <button type="button" class="plain" onClick={checkSites}>
-            Check the ledgers of the federation
+            Verify the federation’s ledgers
           </button>
         )}
         <label class="choose">
-          {isOffline ? 'Choose' : 'or choose'} the folder of an export, or drop it here:{' '}
+          {isOffline ? 'Choose' : 'or choose'} an export directory, or drop it here:{' '}
           <input type="file" multiple webkitdirectory onChange={chosen} />
         </label>
       </div>
@@ -136,34 +136,35 @@ export function Verify(): Shown {
         <EvidenceWarning hold={check?.kind === 'done' && check.report.verdict === 'holds'} />
       )}
       {check?.kind === 'done' && <Result report={check.report} />}
-      <h2>How far to trust this page</h2>
+      <h2>Trusting this page</h2>
       <p>
-        It checks what <code>gridnode verify</code> checks, by the same code.
-        {judged && judgedText(judged)}
+        It performs the same checks as <code>gridnode verify</code> does, with the same code.
+        {selfTest && selfTestText(selfTest)}
       </p>
       {isOffline ? (
         <>
           <p>
-            This page came from your own copy of the program. No node has a part in it, and the
+            This page is served by your own copy of the program. No daemon is involved, and the
             ledgers do not leave this machine.
           </p>
-          <Command words="gridnode verify DIR..." />
+          <Command line="gridnode verify DIR..." />
         </>
       ) : (
         <>
           <p>
-            But this page came from {site}, and a node that lies could send a page that lies. To
-            depend on no node, get exports from the sites (<code>gridnode ledger export</code>) and
-            check them with your own copy of the program, in a page or without one:
+            However, this page is served by {site}, and a dishonest site could serve a modified
+            page. For an independent result, obtain exports from the sites (
+            <code>gridnode ledger export</code>) and verify them with your own copy of the program,
+            in a browser or on the command line:
           </p>
           <p>
-            <Command words="gridnode open --offline" />
+            <Command line="gridnode open --offline" />
           </p>
           <p>
-            <Command words="gridnode verify DIR..." />
+            <Command line="gridnode verify DIR..." />
           </p>
           <div class="foot">
-            <a href={linkTo('ledger')}>the ledger</a>
+            <a href={linkTo('ledger')}>ledger</a>
           </div>
         </>
       )}
@@ -171,22 +172,22 @@ export function Verify(): Shown {
   )
 }
 
-function judgedText({ right, of }: Judged): string {
-  const then = right === of ? '' : ', so it says nothing about ledgers'
-  return ` This browser has judged ${right} of ${of} known signatures rightly${then}.`
+function selfTestText({ right, of }: Judged): string {
+  const consequence = right === of ? '' : ', so it cannot verify ledgers'
+  return ` This browser passed ${right} of ${of} signature self-tests${consequence}.`
 }
 
-function answerOf(check: Check | undefined, members: readonly string[]): Shown | string {
+function statusOf(check: Check | undefined, members: readonly string[]): Shown | string {
   switch (check?.kind) {
     case undefined:
       return (
-        'Nothing is checked yet. This browser can check every signature, number, sum and ' +
-        'hash of the ledgers.'
+        'Nothing has been verified yet. This browser can check every signature, sequence ' +
+        'number, total and hash in the ledgers.'
       )
     case 'runs':
-      return 'Checking the ledgers.'
+      return 'Verifying the ledgers.'
     case 'failed':
-      return `The check has ended early: ${plain(check.problem)}`
+      return `Verification was aborted: ${plain(check.problem)}`
     case 'done': {
       const { kind, headline, detail } = verdictOf(check.report, members)
       return (
@@ -199,7 +200,7 @@ function answerOf(check: Check | undefined, members: readonly string[]): Shown |
   }
 }
 
-/** What changes all the time is not read out. */
+/** Shows the progress. It is not a live region, because it changes constantly. */
 function Running({
   check: { at, sinceMs },
   stop,
@@ -211,7 +212,7 @@ function Running({
   const left = at && at.entries > 0 ? Math.ceil((seconds * (at.of - at.entries)) / at.entries) : 0
   return (
     <p class="checking">
-      <progress max={at?.of ?? 1} value={at?.entries ?? 0} aria-label="checked" />
+      <progress max={at?.of ?? 1} value={at?.entries ?? 0} aria-label="progress" />
       <button type="button" class="plain" onClick={stop}>
         Stop
       </button>
@@ -229,7 +230,7 @@ function Running({
 function Result({ report }: { report: VerifyReport }): Shown {
   const causes = firstCauses(report)
   const notes = [
-    ...report.unusable.map(({ path, detail }) => `${path} is no ledger: ${detail}`),
+    ...report.unusable.map(({ path, detail }) => `${path} is not a ledger: ${detail}`),
     ...report.notes,
   ]
   return (
@@ -243,7 +244,7 @@ function Result({ report }: { report: VerifyReport }): Shown {
                 {following > 0 && (
                   <>
                     {' '}
-                    <span class="note">{plural(following, 'more fault')} from it</span>
+                    <span class="note">{plural(following, 'more error')} caused by it</span>
                   </>
                 )}
               </p>
@@ -271,7 +272,7 @@ function Result({ report }: { report: VerifyReport }): Shown {
           class="plain"
           onClick={() => saveText(reportJson(report), 'verify.json', 'application/json')}
         >
-          Save the report
+          Download report
         </button>
       </p>
     </>
@@ -282,10 +283,10 @@ const instant = (epochMs: number): string =>
   epochMs === 0 ? '' : `${new Date(epochMs).toISOString().slice(0, 19).replace('T', ' ')}Z`
 
 const columns: readonly Column<LogReport>[] = [
-  { title: 'ledger of', cell: ({ site }) => <b>{site}</b> },
+  { title: 'site', cell: ({ site }) => <b>{site}</b> },
   { title: 'entries', number: true, cell: ({ entries }) => grouped(entries) },
   {
-    title: 'faults',
+    title: 'errors',
     number: true,
     cell: ({ findings }) =>
       findings === 0 ? '0' : <span class="failed">{grouped(findings)}</span>,

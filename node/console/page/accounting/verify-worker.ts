@@ -1,11 +1,11 @@
-// Checks ledgers on a thread of its own, so that the page stays usable. Files are read by the page,
-// which has the session: this thread asks for them by messages.
+// Web worker that verifies ledgers, so that the page stays responsive. It requests files from the
+// page, which holds the session.
 
 import type { LogFiles } from '../../../../protocol/accounting/verify/log-files.ts'
 import type { Progress, VerifyReport } from '../../../../protocol/accounting/verify/verify.ts'
 import { checkLedgers, judgeBrowser, type Judged } from './ledger-check.ts'
 
-/** `input`: its place in `names`. */
+/** A file read request. `input` is an index into `names`. */
 interface Read {
   readonly id: number
   readonly input: number
@@ -37,11 +37,11 @@ function filesOfPage(name: string, input: number): LogFiles {
   return {
     name,
     read(path, bytesMax) {
-      const answer = Promise.withResolvers<Uint8Array | undefined>()
+      const response = Promise.withResolvers<Uint8Array | undefined>()
       const id = ++lastRead
-      reads.set(id, answer)
+      reads.set(id, response)
       page.postMessage({ kind: 'read', id, input, path, bytesMax })
-      return answer.promise
+      return response.promise
     },
   }
 }
@@ -60,10 +60,10 @@ page.onmessage = ({ data }) => {
     )
     return
   }
-  const answer = reads.get(data.id)
+  const response = reads.get(data.id)
   reads.delete(data.id)
-  if (data.kind === 'read') answer?.resolve(data.bytes)
-  else answer?.reject(new Error(data.problem))
+  if (data.kind === 'read') response?.resolve(data.bytes)
+  else response?.reject(new Error(data.problem))
 }
 
 void judgeBrowser().then((judged) => page.postMessage({ kind: 'judged', judged }))

@@ -1,4 +1,4 @@
-// The form of `gridnode alter`: what is left empty stays as it is.
+// The form for `gridnode alter`. Empty fields are unchanged.
 
 import { useState } from 'preact/hooks'
 import type { DraftResponse, Value } from '../../../http/api/drafts.ts'
@@ -12,12 +12,12 @@ import { changes, readChange, type Change } from './changes.ts'
 
 export function AlterForm({
   job,
-  give,
+  send,
 }: {
   job: JobDetail
-  give: (change: { readonly [key: string]: Value }) => void
+  send: (change: { readonly [key: string]: Value }) => void
 }): Shown {
-  const [wrong, setWrong] = useState<Readonly<Record<string, string>>>({})
+  const [wrong, setErrors] = useState<Readonly<Record<string, string>>>({})
   const submit = async (event: SubmitEvent): Promise<void> => {
     event.preventDefault()
     const { elements } = event.target as HTMLFormElement
@@ -25,18 +25,19 @@ export function AlterForm({
       changes.map(({ option }) => [option, (elements.namedItem(option) as HTMLInputElement).value]),
     )
     try {
-      const { change, wrong: faults } = await readChange(typed, understood)
-      setWrong(faults)
-      if (Object.keys(faults).length === 0 && Object.keys(change).length > 0) give(change)
+      const { change, wrong: errors } = await readChange(typed, parseOptions)
+      setErrors(errors)
+      if (Object.keys(errors).length === 0 && Object.keys(change).length > 0) send(change)
     } catch (cause) {
-      setWrong({ '': cause instanceof Refused ? cause.message : 'the site does not answer' })
+      setErrors({ '': cause instanceof Refused ? cause.message : 'the site is not responding' })
     }
   }
   return (
     <form onSubmit={(event) => void submit(event)}>
       <h2>Alter {plain(job.name) || job.job.slice(0, 4)}</h2>
       <p class="note">
-        What is left empty stays, and none takes a limit away. Tasks that run go on as they are.
+        Empty fields are unchanged. Type <code>none</code> to remove a limit. Running tasks are not
+        affected.
       </p>
       <div class="form">
         {changes.map((change) => (
@@ -55,7 +56,7 @@ export function AlterForm({
           class="plain"
           onClick={(event: Event) => (event.target as Element).closest('dialog')?.close()}
         >
-          Leave it
+          Close
         </button>
       </p>
     </form>
@@ -78,7 +79,7 @@ function Input({
       <span>{label}</span>
       {choices ? (
         <select {...shared}>
-          <option value="">as it is</option>
+          <option value="">unchanged</option>
           {choices.map((one) => (
             <option key={one}>{one}</option>
           ))}
@@ -95,8 +96,8 @@ function Input({
   )
 }
 
-/** The site reads them as of a job that is submitted. */
-async function understood(options: Readonly<Record<string, string>>) {
+/** Has the daemon parse the options as it would for a submitted job. */
+async function parseOptions(options: Readonly<Record<string, string>>) {
   const draft = await ask<DraftResponse>('v1/view/draft', {
     body: draftBody({ script: '#!/bin/sh\n', fileName: 'job', args: '', options }),
   })

@@ -1,8 +1,8 @@
-// Which orders fit a job as it is now.
+// Determines which actions apply to a job in its current state.
 
 import type { JobDetail, JobSummary } from '../../../http/api/jobs.ts'
 
-/** Those of protocol/rules/jobs/request.ts. */
+/** The actions defined in protocol/rules/jobs/request.ts. */
 export type Verb =
   | 'hold'
   | 'release'
@@ -14,7 +14,7 @@ export type Verb =
   | 'move'
   | 'cancel'
 
-/** Those of the same file, the usual ones first. */
+/** The signals defined in the same file, common ones first. */
 export const signals: readonly string[] = [
   'TERM',
   'INT',
@@ -36,7 +36,7 @@ export const signals: readonly string[] = [
   'XFSZ',
 ]
 
-/** In the order in which they are shown. */
+/** Returns the actions that apply to a job, in display order. */
 export function ordersFor(
   { state, tasks, endedEpochMs, isOthers }: JobSummary,
   detail?: Pick<JobDetail, 'heldTasks' | 'taskRows'>,
@@ -46,16 +46,16 @@ export function ordersFor(
   const waits = tasks.waiting + tasks.queued > 0 && state !== 'held'
   const runs = tasks.running > 0
   const isStopped = detail?.taskRows.some((row) => row.state === 'suspended') === true
-  const verbs: readonly (readonly [Verb, boolean])[] = [
+  const actions: readonly (readonly [Verb, boolean])[] = [
     ['release', isHeld],
     ['hold', waits],
     ['resume', isStopped],
     ['suspend', runs && !isStopped],
     ['requeue', runs || tasks.queued > 0],
     ['move', runs || tasks.queued > 0],
-    // This one has to be told more, of one job.
+    // This action needs an argument, so it is offered for a single job only.
     ['signal', detail !== undefined && runs],
     ['cancel', true],
   ]
-  return verbs.filter(([, fits]) => fits).map(([verb]) => verb)
+  return actions.filter(([, applies]) => applies).map(([action]) => action)
 }

@@ -1,5 +1,6 @@
-// What `gridnode alter` can change, and how a person's words become the signed change. The site
-// reads what it also reads for `gridnode submit`, so that one form of words counts everywhere.
+// Lists what `gridnode alter` can change, and converts form input into the signed change. The
+// daemon parses the options shared with `gridnode submit`, so that the syntax is the same
+// everywhere.
 
 import {
   formatDuration,
@@ -13,27 +14,27 @@ import { clockText, credits } from '../shared/format.ts'
 type Members = Readonly<Record<string, Value>>
 
 export interface Change {
-  /** As the option of `gridnode alter` is called. */
+  /** Name of the `gridnode alter` option. */
   readonly option: string
   readonly label: string
-  /** Of the signed change. */
+  /** Field name in the signed change. */
   readonly name: string
-  /** What it is now. */
+  /** Returns the current value. */
   readonly now?: (job: JobDetail) => string | undefined
   readonly choices?: readonly string[]
-  /** Undefined when it does not fit. Without it the site reads the words. */
+  /** Parses the input and returns undefined if it is invalid. If absent, the daemon parses it. */
   readonly read?: (text: string) => Value | undefined
   readonly expected: string
   /** A valid value, shown as the placeholder and in the error message. */
   readonly example?: string
-  /** What `none` makes of it; absent: it cannot be taken away. */
+  /** Value that `none` stands for; absent if the setting cannot be removed. */
   readonly none?: Value
 }
 
 const count =
-  (most: number) =>
+  (max: number) =>
   (text: string): number | undefined =>
-    /^[0-9]{1,7}$/.test(text) && Number(text) <= most ? Number(text) : undefined
+    /^[0-9]{1,7}$/.test(text) && Number(text) <= max ? Number(text) : undefined
 const anyText = (text: string): string => text
 const clock = (at: number | undefined): string | undefined =>
   at === undefined ? undefined : clockText(at)
@@ -75,16 +76,16 @@ export const changes: readonly Change[] = [
   },
   {
     option: 'at-once',
-    label: 'tasks at once',
+    label: 'max concurrent tasks',
     name: 'tasks_at_once',
     read: count(1_000_000),
     none: 0,
     expected: 'a number',
   },
-  { option: 'begin', label: 'not before', name: 'begin_ms', ...time },
+  { option: 'begin', label: 'earliest start', name: 'begin_ms', ...time },
   {
     option: 'start-by',
-    label: 'started by',
+    label: 'start by',
     name: 'start_by_ms',
     none: 0,
     ...time,
@@ -92,7 +93,7 @@ export const changes: readonly Change[] = [
   },
   {
     option: 'deadline',
-    label: 'done by',
+    label: 'deadline',
     name: 'deadline_ms',
     none: 0,
     ...time,
@@ -100,7 +101,7 @@ export const changes: readonly Change[] = [
   },
   {
     option: 'late',
-    label: 'tasks that are late',
+    label: 'late tasks',
     name: 'late',
     choices: ['end', 'finish'],
     read: anyText,
@@ -108,7 +109,7 @@ export const changes: readonly Change[] = [
   },
   {
     option: 'after',
-    label: 'after other jobs',
+    label: 'dependencies',
     name: 'after',
     none: [],
     expected: 'a dependency',
@@ -116,7 +117,7 @@ export const changes: readonly Change[] = [
   },
   {
     option: 'at-most',
-    label: 'a bid may ask',
+    label: 'max price',
     name: 'at_most',
     none: {},
     expected: 'a price limit',
@@ -127,11 +128,11 @@ export const changes: readonly Change[] = [
     label: 'sites',
     name: 'sites',
     none: [],
-    expected: 'names with commas',
+    expected: 'comma-separated names',
   },
   {
     option: 'sites-max',
-    label: 'sites at a time',
+    label: 'max sites',
     name: 'sites_max',
     none: 0,
     read: count(3),
@@ -153,11 +154,11 @@ export const changes: readonly Change[] = [
     name: 'queue',
     now: ({ queue }) => queue,
     read: anyText,
-    expected: 'its name',
+    expected: 'a queue name',
   },
   {
     option: 'notify',
-    label: 'tell me of',
+    label: 'notify on',
     name: 'notify',
     none: [],
     expected: 'events',
@@ -165,7 +166,7 @@ export const changes: readonly Change[] = [
   },
   {
     option: 'notify-to',
-    label: 'by mail to',
+    label: 'mail address',
     name: 'notify_to',
     read: anyText,
     expected: 'an address',
@@ -174,27 +175,27 @@ export const changes: readonly Change[] = [
 
 interface Read {
   readonly change: Members
-  /** By option; '' for what belongs to none. */
+  /** Error messages by option; '' for errors that belong to no option. */
   readonly wrong: Readonly<Record<string, string>>
 }
 
-/** @param understood asks the site about options of `submit`, with moments for times */
+/** @param understood has the daemon parse `submit` options, with times resolved to timestamps */
 export async function readChange(
   typed: Readonly<Record<string, string>>,
-  understood: (
+  parseOptions: (
     options: Readonly<Record<string, string>>,
   ) => Promise<Pick<DraftResponse, 'wrong' | 'faults'> & { readonly fields?: Members }>,
 ): Promise<Read> {
   const change: Record<string, Value> = {}
   const wrong: Record<string, string> = {}
-  const asked: Record<string, string> = {}
+  const unparsed: Record<string, string> = {}
   for (const { option, name, read, none, expected, example } of changes) {
     const text = (typed[option] ?? '').trim()
     if (text === '') continue
     if (text === 'none' && none !== undefined) {
       change[name] = none
       if (name === 'after') change['after_any'] = 0
-    } else if (!read) asked[option] = text
+    } else if (!read) unparsed[option] = text
     else {
       const value = read(text)
       const suffix = example === undefined ? '' : ` such as ${example}`
@@ -202,12 +203,12 @@ export async function readChange(
       else change[name] = value
     }
   }
-  if (Object.keys(asked).length === 0) return { change, wrong }
-  const { wrong: refused, faults, fields = {} } = await understood(asked)
+  if (Object.keys(unparsed).length === 0) return { change, wrong }
+  const { wrong: refused, faults, fields = {} } = await parseOptions(unparsed)
   for (const { option, name } of changes) {
-    if (option in asked && fields[name] !== undefined) change[name] = fields[name]
+    if (option in unparsed && fields[name] !== undefined) change[name] = fields[name]
   }
-  if ('after' in asked) change['after_any'] = fields['after_any'] ?? 0
-  const [fault] = faults
-  return { change, wrong: { ...wrong, ...refused, ...(fault && { '': fault.words }) } }
+  if ('after' in unparsed) change['after_any'] = fields['after_any'] ?? 0
+  const [problem] = faults
+  return { change, wrong: { ...wrong, ...refused, ...(problem && { '': problem.words }) } }
 }

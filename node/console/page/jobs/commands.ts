@@ -1,12 +1,15 @@
-// The commands that show what the pages about a job show.
+// Builds the command lines that are equivalent to the tabs of a job's page.
 
 import type { JobDetail } from '../../../http/api/jobs.ts'
 import { commandWord } from '../shared/shell-quote.ts'
 
-/** Which task's log is shown when none is named: the first that failed, else the first. */
-export function logTask({ taskRows, tasks }: JobDetail, asked: string | null): string {
+/**
+ * Returns the task whose log is shown: the requested one, else the first failed one, else the
+ * first.
+ */
+export function logTask({ taskRows, tasks }: JobDetail, requested: string | null): string {
   const first = taskRows.find(({ state }) => state === 'failed') ?? taskRows[0]
-  return tasks.total === 1 ? '' : (asked ?? String(first?.task ?? 0))
+  return tasks.total === 1 ? '' : (requested ?? String(first?.task ?? 0))
 }
 
 const endedStates: readonly string[] = ['done', 'failed', 'cancelled']
@@ -23,7 +26,7 @@ export function jobCommand(job: JobDetail, tab: string, query: URLSearchParams):
       const task = logTask(job, query.get('task'))
       const row = job.taskRows.find((one) => String(one.task) === task)
       const isOver = job.endedEpochMs !== undefined || (row && endedStates.includes(row.state))
-      // Where both are shown, an error is what one looks for.
+      // When both streams are shown, the user is most likely looking for an error.
       const isError = ['stderr', 'both'].includes(query.get('stream') ?? '')
       return [
         'gridnode logs',

@@ -1,8 +1,7 @@
-// Tells a person by a message of the browser that a job has ended, also while the page is not seen:
-// that is what the message is for.
+// Shows a browser notification when a watched job ends, even while the page is hidden.
 //
-// Invariant: one page of a browser looks, and a wish is gone before its message comes. So nobody is
-// told twice.
+// Invariant: only one tab polls, and a job is removed from the watch list before its notification
+// is shown, so no notification appears twice.
 
 import type { ChangedJobs } from '../../../http/api/console.ts'
 import type { JobDetail, JobSummary } from '../../../http/api/jobs.ts'
@@ -13,39 +12,39 @@ import { isConcerned } from '../shared/while-visible.ts'
 import { endWords } from './task-text.ts'
 import { constraintEnd, wishedEnds } from './watched-jobs.ts'
 
-/** A page that is not seen gets no news. */
-const lookMs = 15_000
+/** A hidden page receives no change events, so it polls. */
+const pollIntervalMs = 15_000
 
-let isLooking = false
+let isWatching = false
 
-/** Until no wish is left. */
+/** Watches jobs until the watch list is empty. */
 export async function tellEnds(): Promise<void> {
-  if (isLooking) return
-  isLooking = true
+  if (isWatching) return
+  isWatching = true
   try {
     await navigator.locks.request(
       `gridnode ends ${new URL('.', location.href).pathname}`,
       async () => {
         for (let changed: ChangedJobs | undefined; wishedEnds().length > 0;) {
           const concerned = wishedEnds().filter((job) => isConcerned(`v1/jobs/${job}`, changed))
-          for (const job of concerned) await look(job)
-          changed = await news()
+          for (const job of concerned) await checkJob(job)
+          changed = await nextChanges()
         }
       },
     )
   } finally {
-    isLooking = false
+    isWatching = false
   }
 }
 
-async function look(id: string): Promise<void> {
+async function checkJob(id: string): Promise<void> {
   try {
     const job = await ask<JobDetail>(`v1/jobs/${id}?tasks=0`)
     if (job.endedEpochMs === undefined) return
     constraintEnd(id, false)
     show(job)
   } catch (error) {
-    // The site has forgotten the job, or it is somebody else's now.
+    // The job was purged, or now belongs to another user.
     if (error instanceof Refused && error.code === 'not_found') constraintEnd(id, false)
   }
 }
@@ -59,15 +58,15 @@ function show(job: JobSummary): void {
   })
 }
 
-/** Gives which jobs have changed; undefined: any may have. */
-function news(): Promise<ChangedJobs | undefined> {
+/** Waits for changes and returns the changed jobs, or undefined if any job may have changed. */
+function nextChanges(): Promise<ChangedJobs | undefined> {
   return new Promise((resolve) => {
     const go = (changed?: ChangedJobs): void => {
       clearTimeout(timer)
       stop()
       resolve(changed)
     }
-    const timer = setTimeout(go, lookMs)
+    const timer = setTimeout(go, pollIntervalMs)
     const stop = onNews(go)
   })
 }

@@ -1,4 +1,4 @@
-// From one failed task of an array to the next.
+// Navigation between the failed tasks of a job array.
 
 import type { JobDetail } from '../../../http/api/jobs.ts'
 import { grouped } from '../shared/format.ts'
@@ -6,11 +6,11 @@ import { grouped } from '../shared/format.ts'
 export interface Steps {
   readonly before?: number
   readonly after?: number
-  /** `failed 2 of 3` */
+  /** Position label, such as `failed 2 of 3`. */
   readonly words: string
 }
 
-/** @param task the one that is shown, whether it has failed or not */
+/** @param task the displayed task, which need not have failed */
 export function stepsFrom({ taskRows, tasks }: JobDetail, task: number): Steps {
   const failed = taskRows.filter(({ state }) => state === 'failed').map((row) => row.task)
   const before = failed.findLast((one) => one < task)

@@ -1,4 +1,4 @@
-// Menus that write the words by which jobs are looked for.
+// Drop-down menus that edit the job filter text.
 
 import type { JobValues } from '../../../http/api/console.ts'
 import { grouped } from '../shared/format.ts'
@@ -7,7 +7,7 @@ import { useAnswer } from '../shared/live.ts'
 import { withQuery } from '../shared/route.ts'
 import { states, withWord, wordOf, type Field } from './filter-syntax.ts'
 
-const everyMs = 60_000
+const pollIntervalMs = 60_000
 
 export function FilterMenus({
   text,
@@ -18,7 +18,10 @@ export function FilterMenus({
   whose: string
   write: (text: string) => void
 }): Shown {
-  const { value } = useAnswer<JobValues>(withQuery('v1/view/jobs/values', { whose }), everyMs)
+  const { value } = useAnswer<JobValues>(
+    withQuery('v1/view/jobs/values', { whose }),
+    pollIntervalMs,
+  )
   const menu = (field: Field, choices: readonly (readonly [string, string])[]): Shown => {
     const now = wordOf(text, field)
     const isOther = now !== '' && !choices.some(([choice]) => choice === now)
@@ -46,7 +49,7 @@ export function FilterMenus({
   const counted = (field: keyof JobValues): readonly (readonly [string, string])[] =>
     (value?.[field] ?? []).map(({ value: one, jobs }) => [one, `${one} (${grouped(jobs)})`])
   return (
-    <div class="form menus" role="group" aria-label="which jobs">
+    <div class="form menus" role="group" aria-label="job filters">
       {menu(
         'state',
         states.map((state) => [state, state]),

@@ -1,10 +1,10 @@
-// The words by which one looks for jobs, such as `align state:failed site:birch -name:test*`: what
-// they ask the site, how a menu changes them, and the command that lists the same.
+// The job filter syntax, such as `align state:failed site:birch -name:test*`: parses it into query
+// parameters, edits it for the menus, and builds the equivalent command.
 
 import type { JobStateName } from '../../../http/api/jobs.ts'
 import { commandWord } from '../shared/shell-quote.ts'
 
-/** Those of `jobStates`. */
+/** Mirrors `jobStates`. */
 export const states = [
   'waiting',
   'held',
@@ -18,33 +18,36 @@ export const states = [
 const fields = ['state', 'site', 'queue', 'project', 'name', 'user'] as const
 export type Field = (typeof fields)[number]
 
-const words = new RegExp(`(^|\\s)(-?)(${fields.join('|')}):("[^"]*"?|\\S*)`, 'gi')
+const termPattern = new RegExp(`(^|\\s)(-?)(${fields.join('|')}):("[^"]*"?|\\S*)`, 'gi')
 
-interface Read {
-  /** Parameters of `v1/view/jobs`: `like` is what belongs to no field. */
+interface ParsedFilter {
+  /** Parameters of `v1/view/jobs`. `like` is the text outside any field. */
   readonly asked: Readonly<Record<string, string>>
-  /** What is not understood. */
+  /** Syntax error, or ''. */
   readonly wrong: string
 }
 
-/** A field without a value is still being typed, and asks nothing. */
-export function readWords(text: string): Read {
+/** Parses filter text. A field without a value is still being typed and is ignored. */
+export function readWords(text: string): ParsedFilter {
   const asked: Record<string, string> = {}
   let wrong = ''
-  const rest = text.replace(words, (_, before: string, not: string, name: string, said: string) => {
-    const field = name.toLowerCase()
-    const typed = said.replaceAll('"', '')
-    const value =
-      field === 'state' ? statesLike(typed) : field === 'site' ? typed.toLowerCase() : typed
-    if (value !== '') asked[not + field] = [asked[not + field], value].filter(Boolean).join()
-    else if (typed !== '') wrong = `${not}${field}: expected ${states.join(', ')}`
-    return before
-  })
+  const rest = text.replace(
+    termPattern,
+    (_, before: string, not: string, name: string, raw: string) => {
+      const field = name.toLowerCase()
+      const typed = raw.replaceAll('"', '')
+      const value =
+        field === 'state' ? statesLike(typed) : field === 'site' ? typed.toLowerCase() : typed
+      if (value !== '') asked[not + field] = [asked[not + field], value].filter(Boolean).join()
+      else if (typed !== '') wrong = `${not}${field}: expected ${states.join(', ')}`
+      return before
+    },
+  )
   const like = rest.trim().replace(/\s+/g, ' ')
   return { asked: { ...asked, ...(like !== '' && { like }) }, wrong }
 }
 
-/** `fa` is `failed`, so that one sees something while one types. */
+/** Expands prefixes, such as `fa` to `failed`, so that results appear while the user types. */
 function statesLike(typed: string): string {
   const parts = typed
     .toLowerCase()
@@ -53,18 +56,18 @@ function statesLike(typed: string): string {
   return states.filter((state) => parts.some((part) => state.startsWith(part))).join()
 }
 
-/** What stands in the text for a field; '' when nothing does. */
+/** Returns the value of a field in the filter text, or ''. */
 export function wordOf(text: string, field: Field): string {
   return readWords(text).asked[field] ?? ''
 }
 
-/** The text with another value for a field; '' takes it out. */
+/** Returns the filter text with a field replaced. An empty value removes the field. */
 export function withWord(text: string, field: Field, value: string): string {
-  const rest = text.replace(words, (word, _, not: string, name: string) =>
-    not === '' && name.toLowerCase() === field ? '' : word,
+  const rest = text.replace(termPattern, (term, _, not: string, name: string) =>
+    not === '' && name.toLowerCase() === field ? '' : term,
   )
-  const word = value === '' ? '' : `${field}:${/\s/.test(value) ? `"${value}"` : value}`
-  return `${rest.trim()} ${word}`.trim()
+  const term = value === '' ? '' : `${field}:${/\s/.test(value) ? `"${value}"` : value}`
+  return `${rest.trim()} ${term}`.trim()
 }
 
 const kinds: Readonly<Record<string, string>> = {
@@ -75,7 +78,7 @@ const kinds: Readonly<Record<string, string>> = {
 }
 
 /**
- * Undefined when no command chooses the same.
+ * Returns the equivalent `gridnode status` command, or undefined if there is none.
  *
  * @param asked parameters of `v1/view/jobs`
  */
@@ -86,7 +89,7 @@ export function listCommand({
 }: {
   readonly kind: string
   readonly asked: Readonly<Record<string, string>>
-  /** '' for everybody. */
+  /** '' for all users. */
   readonly user: string
 }): string | undefined {
   const part = like === '' || /[*?]/.test(like) ? like : `*${like}*`
@@ -95,11 +98,11 @@ export function listCommand({
     (kind !== '' && 'state' in asked) ||
     (part !== '' && 'name' in asked) ||
     (user !== '' && 'user' in asked)
-  const isSaid = Object.entries(asked).every(
+  const isExpressible = Object.entries(asked).every(
     ([name, value]) =>
       !name.startsWith('-') && !value.includes(',') && (name !== 'user' || !/[*?]/.test(value)),
   )
-  if (hasTwo || !isSaid) return undefined
+  if (hasTwo || !isExpressible) return undefined
   return [
     'gridnode status',
     ...(user !== '' ? [`--user ${commandWord(user)}`] : 'user' in asked ? [] : ['--all-users']),

@@ -1,5 +1,5 @@
-// Buttons that change a job, some of its tasks, or several jobs: what the commands of the same
-// names do. What cannot be taken back asks first, and says in numbers what will happen.
+// Buttons that act on a job, some of its tasks, or several jobs, like the commands of the same
+// names. Irreversible actions require confirmation and state how many tasks they affect.
 
 import { useRef, useState } from 'preact/hooks'
 import type { JobDetail, JobSummary } from '../../../http/api/jobs.ts'
@@ -12,7 +12,7 @@ import { ordersFor, type Verb } from './available-actions.ts'
 import { order, type Constraint } from './job-requests.ts'
 import { AskForm, namesOf } from './request-form.tsx'
 
-const words: Readonly<Record<Verb, string>> = {
+const labels: Readonly<Record<Verb, string>> = {
   hold: 'Hold',
   release: 'Release',
   suspend: 'Suspend',
@@ -23,66 +23,70 @@ const words: Readonly<Record<Verb, string>> = {
   move: 'Move',
   signal: 'Signal',
 }
-const asksFirst: readonly Verb[] = ['cancel', 'requeue', 'alter', 'move', 'signal']
+const needsConfirmation: readonly Verb[] = ['cancel', 'requeue', 'alter', 'move', 'signal']
 
-interface Said {
+interface Outcome {
   readonly done?: string
   readonly error?: Refused
 }
 
-/** @param tasks ranges; '' is the whole job */
+/** @param tasks task ranges; '' for the entire job */
 export function JobOrders({ job, tasks = '' }: { job: JobDetail; tasks?: string }): Shown {
-  const fitting = ordersFor(job, job)
-  const constraint = tasks === '' ? {} : { tasks }
-  if (fitting.length === 0) return <span />
+  const applicable = ordersFor(job, job)
+  const selection = tasks === '' ? {} : { tasks }
+  if (applicable.length === 0) return <span />
   return (
-    <Orders
+    <Actions
       jobs={[job]}
-      wish={constraint}
-      verbs={fitting}
+      options={selection}
+      verbs={applicable}
       alterable={tasks === '' ? job : undefined}
     />
   )
 }
 
-/** `jobs` are chosen in a list; each gets the orders that fit it. */
+/**
+ * Shows the actions for the jobs selected in a list. Each action is sent only to jobs that it
+ * applies to.
+ */
 export function ChosenOrders({ jobs }: { jobs: readonly JobSummary[] }): Shown {
-  const fitting = (['release', 'hold', 'requeue', 'move', 'cancel'] as const).filter((verb) =>
+  const applicable = (['release', 'hold', 'requeue', 'move', 'cancel'] as const).filter((verb) =>
     jobs.some((job) => ordersFor(job).includes(verb)),
   )
-  if (fitting.length === 0) return <span class="note">all over, nothing to order</span>
-  return <Orders jobs={jobs} wish={{}} verbs={fitting} />
+  if (applicable.length === 0)
+    return <span class="note">no actions available: all have finished</span>
+  return <Actions jobs={jobs} options={{}} verbs={applicable} />
 }
 
-function Orders({
+function Actions({
   jobs,
-  wish,
+  options,
   verbs,
   alterable,
 }: {
   jobs: readonly JobSummary[]
-  wish: Constraint
+  options: Constraint
   verbs: readonly Verb[]
   /** The job that the Alter button edits. Without it there is no such button. */
   alterable?: JobDetail | undefined
 }): Shown {
-  const [said, setSaid] = useState<Said>({})
-  const [asked, setAsked] = useState<Verb>()
+  const [outcome, setOutcome] = useState<Outcome>({})
+  const [pending, setPending] = useState<Verb>()
   const [isBusy, setBusy] = useState(false)
   const dialog = useRef<HTMLDialogElement>(null)
-  const give = async (verb: Verb, more: Constraint = {}): Promise<void> => {
+  const send = async (verb: Verb, more: Constraint = {}): Promise<void> => {
     setBusy(true)
-    setSaid(await giveAll(jobs, verb, { ...wish, ...more }))
+    setOutcome(await sendToAll(jobs, verb, { ...options, ...more }))
     setBusy(false)
   }
   const press = (verb: Verb): void => {
-    if (!asksFirst.includes(verb)) return void give(verb)
-    setAsked(verb)
+    if (!needsConfirmation.includes(verb)) return void send(verb)
+    setPending(verb)
     dialog.current?.showModal()
   }
-  const answer = (verb: Verb, more?: Constraint): void => {
+  const confirm = (verb: Verb, more?: Constraint): void => {
     dialog.current?.close()
-    void give(verb, more)
+    void send(verb, more)
   }
   const shown = alterable ? [...verbs.slice(0, -1), 'alter' as const, ...verbs.slice(-1)] : verbs
   return (
@@ -90,7 +94,7 @@ function Orders({
       <div
         class="orders"
         role="group"
-        aria-label={wish.tasks === undefined ? 'orders' : `orders for the tasks ${wish.tasks}`}
+        aria-label={options.tasks === undefined ? 'actions' : `actions for tasks ${options.tasks}`}
       >
         {shown.map((verb) => (
           <button
@@ -100,56 +104,63 @@ function Orders({
             disabled={isBusy}
             onClick={() => press(verb)}
           >
-            {words[verb]}
-            {asksFirst.includes(verb) ? '…' : ''}
+            {labels[verb]}
+            {needsConfirmation.includes(verb) ? '…' : ''}
           </button>
         ))}
         <span class="said" role="status">
-          {said.done ?? ''}
+          {outcome.done ?? ''}
         </span>
       </div>
-      {said.error && <Refusal error={said.error} />}
+      {outcome.error && <Refusal error={outcome.error} />}
       <dialog
         ref={dialog}
-        aria-label={asked ? words[asked] : 'order'}
-        onClose={() => setAsked(undefined)}
+        aria-label={pending ? labels[pending] : 'action'}
+        onClose={() => setPending(undefined)}
       >
-        {asked === 'alter' && alterable ? (
+        {pending === 'alter' && alterable ? (
           <AlterForm
             job={alterable}
-            give={(change: Constraint['change']) => answer('alter', { change: change! })}
+            send={(change: Constraint['change']) => confirm('alter', { change: change! })}
           />
-        ) : asked === 'move' || asked === 'signal' ? (
+        ) : pending === 'move' || pending === 'signal' ? (
           <AskForm
-            verb={asked}
+            verb={pending}
             jobs={jobs}
-            tasks={wish.tasks}
-            give={(more: Constraint) => answer(asked, more)}
+            tasks={options.tasks}
+            send={(more: Constraint) => confirm(pending, more)}
           />
         ) : (
-          asked && <Sure verb={asked} jobs={jobs} tasks={wish.tasks} give={() => answer(asked)} />
+          pending && (
+            <Confirmation
+              verb={pending}
+              jobs={jobs}
+              tasks={options.tasks}
+              send={() => confirm(pending)}
+            />
+          )
         )}
       </dialog>
     </>
   )
 }
 
-/** One after another; those that refuse are named. */
-async function giveAll(
+/** Sends the action to each job in turn and collects the errors. */
+async function sendToAll(
   jobs: readonly JobSummary[],
   verb: Verb,
-  constraint: Constraint,
-): Promise<Said> {
+  selection: Constraint,
+): Promise<Outcome> {
   const refused: string[] = []
   let [done, detail, code] = [0, '', '']
   for (const job of jobs) {
     if (jobs.length > 1 && !ordersFor(job).includes(verb)) continue
     try {
-      ;({ detail } = await order(job, verb, constraint))
+      ;({ detail } = await order(job, verb, selection))
       done++
     } catch (cause) {
       code = cause instanceof Refused ? cause.code : 'away'
-      const why = cause instanceof Refused ? cause.message : 'the site does not answer'
+      const why = cause instanceof Refused ? cause.message : 'the site is not responding'
       refused.push(jobs.length > 1 ? `${job.job.slice(0, 4)}: ${why}` : why)
     }
   }
@@ -161,50 +172,52 @@ async function giveAll(
   }
 }
 
-function Sure({
+function Confirmation({
   verb,
   jobs,
   tasks,
-  give,
+  send,
 }: {
   verb: Verb
   jobs: readonly JobSummary[]
   tasks: string | undefined
-  give: () => void
+  send: () => void
 }): Shown {
-  const meant = jobs.filter((job) => jobs.length === 1 || ordersFor(job).includes(verb))
+  const targets = jobs.filter((job) => jobs.length === 1 || ordersFor(job).includes(verb))
   const sum = (of: (counts: JobSummary['tasks']) => number): number =>
-    meant.reduce((total, job) => total + of(job.tasks), 0)
+    targets.reduce((total, job) => total + of(job.tasks), 0)
   const runs = sum(({ running }) => running)
   const waits = sum(({ waiting, queued }) => waiting + queued)
   const what =
     tasks !== undefined
       ? `tasks ${tasks}`
-      : meant.length > 1
-        ? plural(meant.length, 'job')
+      : targets.length > 1
+        ? plural(targets.length, 'job')
         : plural(runs + waits, 'task')
   const running =
-    runs === 1 ? '1 task runs and is ended' : `${plural(runs, 'task')} run and are ended`
+    runs === 1
+      ? '1 running task will be terminated'
+      : `${plural(runs, 'running task')} will be terminated`
   const waiting = `${plural(waits, 'task')} will not start`
   const sentence =
     tasks !== undefined
-      ? `Those of them that run are ended${verb === 'cancel' ? '.' : ', and start again.'}`
+      ? `Running tasks among them will be terminated${verb === 'cancel' ? '.' : ' and restarted.'}`
       : verb === 'requeue'
-        ? `${running}, and start again. What they used is charged.`
+        ? `${running} and restarted. Usage so far is charged.`
         : `${[...(runs > 0 ? [running] : []), ...(waits > 0 ? [waiting] : [])].join(', ')}. ` +
-          'Results that are here stay.'
+          'Existing results are kept.'
   return (
     <form method="dialog">
       <h2>
-        {words[verb]} {what}?
+        {labels[verb]} {what}?
       </h2>
-      {jobs.length > 1 && <p class="note">{namesOf(meant)}</p>}
+      {jobs.length > 1 && <p class="note">{namesOf(targets)}</p>}
       <p>{sentence}</p>
       <p class="choices">
-        <button type="button" class="plain strong" onClick={give}>
-          {words[verb]} {what}
+        <button type="button" class="plain strong" onClick={send}>
+          {labels[verb]} {what}
         </button>{' '}
-        <button class="plain">Leave it</button>
+        <button class="plain">Close</button>
       </p>
     </form>
   )

@@ -1,4 +1,4 @@
-// The columns of the list of jobs, of which a person chooses.
+// The selectable columns of the job list.
 
 import { useState } from 'preact/hooks'
 import type { JobSummary } from '../../../http/api/jobs.ts'
@@ -9,7 +9,8 @@ import { choiceOf, choose, isExact } from '../shared/preferences.ts'
 import { linkTo } from '../shared/route.ts'
 import { TaskBar } from './task-bar.tsx'
 
-// Stored preferences contain this name and the column titles, so neither may change.
+// Stored preferences contain this name and the column titles, so neither may change. `labels`
+// overrides the displayed titles.
 const setting = 'job columns'
 
 const first: Column<JobSummary> = {
@@ -31,7 +32,7 @@ const others: readonly Column<JobSummary>[] = [
     wide: true,
     cell: (job) => (
       <>
-        <JobState job={job} /> {next(job)}
+        <JobState job={job} /> {detailsLink(job)}
       </>
     ),
   },
@@ -65,53 +66,64 @@ const others: readonly Column<JobSummary>[] = [
   { title: 'project', cell: ({ project = '' }) => project },
   { title: 'where', cell: ({ sites }) => sitesText(sites) },
 ]
-const usual = 'state,tasks,cost,age,where'
+const defaultColumns = 'state,tasks,cost,age,where'
+const labels: Readonly<Record<string, string>> = {
+  held: 'reserved',
+  took: 'elapsed',
+  where: 'sites',
+}
+const labelOf = (title: string): string => labels[title] ?? title
 
-/** Where one learns more of what is wrong: the output of what failed, or why tasks wait. */
-function next({ job, name, state, tasks, isOthers }: JobSummary): Inside {
+/**
+ * Links to the details of a problem: the log of a failed task, or the reason why tasks are pending.
+ */
+function detailsLink({ job, name, state, tasks, isOthers }: JobSummary): Inside {
   const waits = state !== 'held' && state !== 'cancelled' && tasks.waiting > 0
-  const [word, to] =
+  const [label, to] =
     tasks.failed > 0 && !isOthers
       ? (['log', linkTo(`jobs/${job}/log`, { stream: 'stderr' })] as const)
       : waits || state === 'expired'
-        ? (['why', linkTo(`jobs/${job}/why`)] as const)
+        ? (['placement', linkTo(`jobs/${job}/why`)] as const)
         : []
   return (
-    word !== undefined && (
-      <a href={to} aria-label={`${word} of ${plain(name) || job.slice(0, 4)}`}>
-        {word}
+    label !== undefined && (
+      <a href={to} aria-label={`${label} of ${plain(name) || job.slice(0, 4)}`}>
+        {label}
       </a>
     )
   )
 }
 
-/** The columns to show, and what chooses them. */
+/** Returns the selected columns and the column selector. */
 export function useColumns(hasUsers: boolean): readonly [readonly Column<JobSummary>[], Shown] {
-  const [kept, keep] = useState(choiceOf(setting) || usual)
-  const titles = kept.split(',')
-  const turn = (title: string): void => {
+  const [stored, setStored] = useState(choiceOf(setting) || defaultColumns)
+  const titles = stored.split(',')
+  const toggle = (title: string): void => {
     const left = titles.includes(title) ? titles.filter((one) => one !== title) : [...titles, title]
     choose(setting, left.join(','))
-    keep(left.join(','))
+    setStored(left.join(','))
   }
   const shown = others.filter(
     ({ title }) => titles.includes(title) || (title === 'user' && hasUsers),
   )
   return [
-    [first, ...shown],
+    [first, ...shown.map((column) => ({ ...column, title: labelOf(column.title) }))],
     <details class="columns">
       <summary>columns</summary>
       {others.map(({ title }) => (
         <label key={title}>
-          <input type="checkbox" checked={titles.includes(title)} onChange={() => turn(title)} />{' '}
-          {title}
+          <input type="checkbox" checked={titles.includes(title)} onChange={() => toggle(title)} />{' '}
+          {labelOf(title)}
         </label>
       ))}
     </details>,
   ]
 }
 
-/** One of them, because their names are long; all for those who point at it or ask. */
+/**
+ * Shows only the first site, because names are long. The tooltip and the exact values setting show
+ * all.
+ */
 function sitesText(sites: readonly string[]): Inside {
   const [first = '', ...others] = sites
   if (isExact()) return sites.map((site) => <span class="block">{site}</span>)

@@ -1,4 +1,4 @@
-// What a job costs, and at which sites: what it has spent, what is held for it, and where.
+// The cost tab of a job: credits spent and reserved, in total and by site.
 
 import type { ContractRow, JobDetail } from '../../../http/api/jobs.ts'
 import { Money, Table, type Column } from '../shared/components.tsx'
@@ -9,9 +9,9 @@ const columns: readonly Column<ContractRow>[] = [
   { title: 'site', cell: ({ site }) => <b>{site}</b> },
   { title: 'slots', number: true, cell: ({ slots }) => grouped(slots) },
   { title: 'tasks', number: true, cell: ({ tasks }) => grouped(tasks) },
-  { title: 'held', number: true, cell: ({ held }) => <Money amount={held} /> },
+  { title: 'reserved', number: true, cell: ({ held }) => <Money amount={held} /> },
   {
-    // The ledger forgets what was settled: what is paid was claimed before.
+    // The ledger drops settled claims, but any amount that was paid had been claimed.
     title: 'claimed',
     number: true,
     cell: ({ claimed, accepted }) => (
@@ -22,7 +22,7 @@ const columns: readonly Column<ContractRow>[] = [
   { title: 'state', wide: true, cell: ({ state }) => plain(state) },
 ]
 
-/** `0.83 of at most 100.00 cr spent, 7.76 held, about 3.4 in the end` */
+/** Shows a line such as `0.83 of at most 100.00 cr spent, 7.76 reserved, estimated total 3.4`. */
 export function MoneyLine({
   job: { spent, held, budget, costsAbout, refunded },
 }: {
@@ -33,7 +33,7 @@ export function MoneyLine({
       <Money amount={spent} /> of at most <Money amount={budget} /> cr spent
       {held !== '0' && (
         <>
-          , <Money amount={held} /> held
+          , <Money amount={held} /> reserved
         </>
       )}
       {refunded && (
@@ -41,7 +41,7 @@ export function MoneyLine({
           , <Money amount={refunded} /> refunded
         </>
       )}
-      {costsAbout !== undefined && `, about ${roughly(costsAbout)} in the end`}
+      {costsAbout !== undefined && `, estimated total ${roughly(costsAbout)}`}
     </span>
   )
 }
@@ -60,7 +60,7 @@ export function JobMoney({ job }: { job: JobDetail }): Shown {
           keyOf={({ contract }: ContractRow) => contract}
         />
       ) : (
-        <p class="empty">No site has taken a task yet.</p>
+        <p class="empty">No task has been awarded to a site yet.</p>
       )}
     </>
   )

@@ -1,4 +1,5 @@
-// What was asked of a job after it was handed in, by whom, and what its sites answered.
+// The history tab of a job: the requests made after submission, who made them, and each site's
+// response.
 
 import type { AskedRow, JobDetail } from '../../../http/api/jobs.ts'
 import { Ago, Table, type Column } from '../shared/components.tsx'
@@ -6,18 +7,18 @@ import { plain, sentence } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 
 const columnsOf = (user: string): readonly Column<AskedRow>[] => [
-  { title: 'ago', number: true, cell: ({ epochMs }) => <Ago at={epochMs} /> },
+  { title: 'age', number: true, cell: ({ epochMs }) => <Ago at={epochMs} /> },
   {
-    title: 'what',
+    title: 'action',
     cell: ({ verb, tasks }) => (
       <>
         <b>{verb}</b> {tasks}
       </>
     ),
   },
-  { title: 'by', cell: ({ operator }) => plain(operator ?? user) },
+  { title: 'user', cell: ({ operator }) => plain(operator ?? user) },
   {
-    title: 'answer',
+    title: 'result',
     wide: true,
     cell: ({ detail, sites }) => (
       <div>
@@ -26,7 +27,7 @@ const columnsOf = (user: string): readonly Column<AskedRow>[] => [
           .filter(({ state }) => state !== 'done')
           .map(({ site, tasks, state, words }) => (
             <div class="note" key={`${site} ${tasks}`}>
-              {site}, tasks {tasks}: {state === 'sent' ? 'has not answered yet' : sentence(words)}
+              {site}, tasks {tasks}: {state === 'sent' ? 'no response yet' : sentence(words)}
             </div>
           ))}
       </div>
@@ -37,7 +38,7 @@ const columnsOf = (user: string): readonly Column<AskedRow>[] => [
 export function JobActs({ job: { user, asked = [] } }: { job: JobDetail }): Shown {
   return (
     <Table
-      label="orders for this job"
+      label="job history"
       columns={columnsOf(user)}
       rows={asked.toReversed()}
       keyOf={({ nonce }: AskedRow) => nonce}

@@ -1,5 +1,5 @@
-// One job: what it is, and behind tabs how its tasks are, why they are where they are, what they
-// write and what they left.
+// The page of one job: a summary, and tabs for its tasks, placement, log, results, cost, script and
+// history.
 
 import type { JobDetail } from '../../../http/api/jobs.ts'
 import { Ago, Command, JobState, ReadOut, Refusal } from '../shared/components.tsx'
@@ -27,7 +27,7 @@ function Script({ job }: { job: JobDetail }): Shown {
   )
 }
 
-/** By the word in the address; the first one has none. */
+/** Tabs by route segment. The first tab has none. */
 const tabs: Readonly<Record<string, (props: { job: JobDetail; query: Place['query'] }) => Shown>> =
   {
     '': JobTasks,
@@ -39,14 +39,19 @@ const tabs: Readonly<Record<string, (props: { job: JobDetail; query: Place['quer
     acts: JobActs,
   }
 
-const labels: Readonly<Record<string, string>> = { '': 'tasks', why: 'placement' }
+const labels: Readonly<Record<string, string>> = {
+  '': 'tasks',
+  why: 'placement',
+  money: 'cost',
+  acts: 'history',
+}
 
-/** Not of jobs of others, unless the site shows them all. */
-const contents: readonly string[] = ['log', 'results', 'script', 'acts']
+/** Tabs that are hidden for other users' jobs, unless the site exposes their contents. */
+const privateTabs: readonly string[] = ['log', 'results', 'script', 'acts']
 
 export function JobView({
   place: {
-    words: [, id = '', asked = ''],
+    words: [, id = '', requested = ''],
     query,
   },
 }: {
@@ -63,9 +68,10 @@ export function JobView({
   if (!job) return <h1>Job {id}</h1>
   const shown = Object.keys(tabs).filter(
     (name) =>
-      (!job.isSummary || !contents.includes(name)) && (name !== 'acts' || job.asked !== undefined),
+      (!job.isSummary || !privateTabs.includes(name)) &&
+      (name !== 'acts' || job.asked !== undefined),
   )
-  const tab = shown.includes(asked) ? asked : ''
+  const tab = shown.includes(requested) ? requested : ''
   const Tab = tabs[tab] ?? JobTasks
   const short = job.job.slice(0, 4)
   return (
@@ -75,18 +81,18 @@ export function JobView({
           {plain(job.name) || short} <span class="id">{job.job}</span>
         </h1>
         <p class="facts">
-          {plain(job.user)} · handed in {clockText(job.submittedEpochMs)},{' '}
+          {plain(job.user)} · submitted {clockText(job.submittedEpochMs)},{' '}
           {age(job.submittedEpochMs)} ago
           {job.endedEpochMs !== undefined && (
             <>
               {' '}
-              · took <Ago at={job.submittedEpochMs} until={job.endedEpochMs} />
+              · elapsed <Ago at={job.submittedEpochMs} until={job.endedEpochMs} />
             </>
           )}
           {!job.isOthers && (
             <>
               {' '}
-              · <a href={linkTo('submit', { again: job.job })}>hand in again</a>
+              · <a href={linkTo('submit', { again: job.job })}>resubmit</a>
             </>
           )}
         </p>
@@ -101,7 +107,7 @@ export function JobView({
           </>
         )}
       </header>
-      <nav class="tabs" aria-label="about this job">
+      <nav class="tabs" aria-label="job details">
         {shown.map((name) => (
           <a
             href={linkTo(name === '' ? `jobs/${job.job}` : `jobs/${job.job}/${name}`, {
@@ -115,7 +121,7 @@ export function JobView({
       </nav>
       <Tab job={job} query={query} />
       <div class="foot">
-        <Command words={jobCommand(job, tab, query)} />
+        <Command line={jobCommand(job, tab, query)} />
       </div>
     </>
   )

@@ -1,4 +1,4 @@
-// Orders for jobs: each is signed by the browser's own key, and sent.
+// Signs job control requests with the browser's key and sends them.
 
 import type { Value } from '../../../http/api/drafts.ts'
 import type { JobSummary } from '../../../http/api/jobs.ts'
@@ -8,20 +8,24 @@ import { ask, signerNow } from '../shared/session.ts'
 import type { Verb } from './available-actions.ts'
 
 export interface Constraint {
-  /** Ranges; absent: the whole job. */
+  /** Task ranges; absent for the entire job. */
   readonly tasks?: string
   readonly signal?: string
   readonly sites?: readonly string[]
   readonly change?: { readonly [key: string]: Value }
 }
 
-type Told = Pick<JobSummary, 'job' | 'user'>
+type Target = Pick<JobSummary, 'job' | 'user'>
 
-/** @throws Refused, with what the site says */
+/**
+ * Signs and sends one control request.
+ *
+ * @throws Refused with the daemon's error message
+ */
 export async function order(
-  job: Told,
+  job: Target,
   verb: Verb,
-  constraint: Constraint = {},
+  options: Constraint = {},
 ): Promise<VerbResponse> {
   const { site, user, key, at } = signerNow()
   const { note } = await signedNote(
@@ -35,7 +39,7 @@ export async function order(
       via: site,
       at,
       nonce: randomHex(16),
-      ...constraint,
+      ...options,
       ...(job.user !== user && { operator: 1 }),
     },
     { user, key },

@@ -1,5 +1,4 @@
-// How the tasks of a job are: counts, a map in which nothing hides, what is wrong, and what was
-// used and spent.
+// The tasks tab of a job: counts by state, a map of all tasks, failures, resource usage and cost.
 
 import { formatBytes, formatDuration } from '../../../../protocol/base/units.ts'
 import { outputsText } from '../../../../protocol/rules/jobs/output-names.ts'
@@ -24,9 +23,9 @@ const JobOrders = later('JobOrders', () => import('./job-actions.tsx'))
 
 const states = ['done', 'running', 'returning', 'queued', 'waiting', 'failed', 'cancelled'] as const
 
-/** Of the tasks that are told of one by one. */
+/** Maximum number of tasks listed individually. */
 const rowsMax = 10
-/** Six rows of them, or eight where there is little room. */
+/** Number of map cells: six rows, or eight on a narrow screen. */
 const fieldsMax = innerWidth < 740 ? 42 : 240
 
 export function JobTasks({ job, query }: { job: JobDetail; query: Place['query'] }): Shown {
@@ -42,10 +41,10 @@ export function JobTasks({ job, query }: { job: JobDetail; query: Place['query']
         {states
           .filter((state) => tasks[state] > 0)
           .map((state) => (
-            <StateMark key={state} state={state} words={`${grouped(tasks[state])} ${state}`} />
+            <StateMark key={state} state={state} label={`${grouped(tasks[state])} ${state}`} />
           ))}
-        <span class="note">{paceOf(job)}</span>
-        {tasks.total > 1 && <Numbers chosen={chosen} choose={choose} />}
+        <span class="note">{estimatedEndText(job)}</span>
+        {tasks.total > 1 && <TaskRangeInput chosen={chosen} choose={choose} />}
       </div>
       {tasks.total > 1 && <MapOf job={job} chosen={chosen} choose={choose} />}
       {chosen === '' && tasks.failed > 0 ? (
@@ -62,13 +61,19 @@ export function JobTasks({ job, query }: { job: JobDetail; query: Place['query']
 
 const rangesPattern = '[0-9]+(-[0-9]+)?(,[0-9]+(-[0-9]+)?)*'
 
-/** Whoever made the link could have written anything there. */
+/** Validates task ranges, which come from the URL and are untrusted. */
 function rangesIn(text: string): string {
   return new RegExp(`^${rangesPattern}$`).test(text) ? text : ''
 }
 
-/** Which tasks are meant, as on the command line. */
-function Numbers({ chosen, choose }: { chosen: string; choose: (numbers: string) => void }): Shown {
+/** An input for task ranges, in command-line syntax. */
+function TaskRangeInput({
+  chosen,
+  choose,
+}: {
+  chosen: string
+  choose: (numbers: string) => void
+}): Shown {
   const change = (event: Event): void => {
     const input = event.target as HTMLInputElement
     if (input.reportValidity()) choose(input.value)
@@ -80,7 +85,7 @@ function Numbers({ chosen, choose }: { chosen: string; choose: (numbers: string)
         size={12}
         value={chosen}
         onChange={change}
-        placeholder="such as 3-5,9"
+        placeholder="e.g. 3-5,9"
         title="numbers and ranges, such as 3-5,9"
         pattern={rangesPattern}
       />
@@ -88,8 +93,8 @@ function Numbers({ chosen, choose }: { chosen: string; choose: (numbers: string)
   )
 }
 
-function paceOf({ endsAboutEpochMs: end }: JobDetail): string {
-  return end === undefined ? '' : `at this pace done at about ${clockText(end)}`
+function estimatedEndText({ endsAboutEpochMs: end }: JobDetail): string {
+  return end === undefined ? '' : `estimated completion at ${clockText(end)}`
 }
 
 function MapOf({
@@ -105,7 +110,7 @@ function MapOf({
   return value ? <TaskFields map={value} chosen={chosen} choose={choose} /> : <div class="fields" />
 }
 
-/** @param from the first task of this part */
+/** @param from the first task on this page */
 function Failed({ job, from }: { job: JobDetail; from: number }): Shown {
   const known = job.taskRows.filter(({ state }) => state === 'failed')
   const rows = known.filter(({ task }) => task >= from).slice(0, rowsMax + 1)
@@ -130,7 +135,7 @@ function Failed({ job, from }: { job: JobDetail; from: number }): Shown {
   )
 }
 
-/** Those that do not come with the job, because they are too many. */
+/** Loads the failed tasks that exceed the number included in the job response. */
 function FailedBeyond({
   job,
   from,
@@ -150,7 +155,7 @@ function FailedBeyond({
   )
 }
 
-/** @param rows one more than are shown, if there is one */
+/** @param rows the rows to show, plus one if there is a next page */
 function FailedRows({
   job,
   rows,
@@ -166,7 +171,9 @@ function FailedRows({
       <Rows job={job} rows={rows.slice(0, rowsMax)} label="failed tasks" about={about} />
       {next !== undefined && (
         <p class="more">
-          <a href={linkTo(`jobs/${job.job}`, { failed: next })}>from task {grouped(next)} on</a>
+          <a href={linkTo(`jobs/${job.job}`, { failed: next })}>
+            next page, from task {grouped(next)}
+          </a>
         </p>
       )}
     </>
@@ -182,7 +189,9 @@ function Chosen({ job, numbers }: { job: JobDetail; numbers: string }): Shown {
       {job.endedEpochMs === undefined && <JobOrders job={job} tasks={numbers} />}
       <Rows job={job} rows={rows} label={`tasks ${numbers}`} />
       {value && rows.length === 0 && (
-        <p class="empty">{numbers.includes('-') ? 'These tasks wait.' : 'This task waits.'}</p>
+        <p class="empty">
+          {numbers.includes('-') ? 'These tasks are pending.' : 'This task is pending.'}
+        </p>
       )}
     </>
   )
@@ -203,9 +212,9 @@ function Rows({
   const columns: readonly Column<TaskRow>[] = [
     { title: 'task', number: true, cell: ({ task }) => grouped(task) },
     { title: 'state', cell: ({ state }) => <StateMark state={state} /> },
-    { title: 'where', cell: ({ site }) => site },
+    { title: 'site', cell: ({ site }) => site },
     {
-      title: 'ran',
+      title: 'elapsed',
       number: true,
       cell: ({ startedEpochMs, endedEpochMs }) =>
         startedEpochMs === undefined ? '–' : <Ago at={startedEpochMs} until={endedEpochMs} />,
@@ -227,7 +236,7 @@ function Rows({
             },
           },
         ]),
-    { title: 'what', wide: true, cell: (row) => taskWords(row, job.memoryMib) },
+    { title: 'details', wide: true, cell: (row) => taskWords(row, job.memoryMib) },
   ]
   return (
     <>
@@ -242,26 +251,25 @@ function Facts({ job }: { job: JobDetail }): Shown {
   const { used, cores, memoryMib, walltimeSeconds } = job
   const facts: (readonly [string, string | Shown])[] = [
     [
-      'asked',
-      `${cores === 1 ? '1 core' : `${cores} cores`}, ${formatBytes(
-        memoryMib * 2 ** 20,
-      )}, ${formatDuration(walltimeSeconds)} a task`,
+      'requested',
+      `${cores === 1 ? '1 core' : `${cores} cores`}, ${formatBytes(memoryMib * 2 ** 20)}, ` +
+        `${formatDuration(walltimeSeconds)} per task`,
     ],
   ]
   if (used && used.cpuMsMax > 0) {
     const share = Math.round((100 * used.cpuMs) / used.cpuMsMax)
     const peak = used.memoryBytesPeak
     const memory = peak > 0 ? `, ${memoryText(peak, memoryMib)}` : ''
-    facts.push(['used', `its cores were busy ${share} % of the time${memory}`])
+    facts.push(['used', `${share} % CPU efficiency${memory}`])
   }
-  facts.push(['money', <MoneyLine job={job} />])
+  facts.push(['cost', <MoneyLine job={job} />])
   const { requirements, queue, startByEpochMs, deadlineEpochMs, heldTasks, outputs } = job
-  if (requirements !== '') facts.push(['needs', plain(requirements)])
+  if (requirements !== '') facts.push(['requirements', plain(requirements)])
   if (queue !== undefined) facts.push(['queue', queue])
-  if (startByEpochMs !== undefined) facts.push(['started by', clockText(startByEpochMs)])
-  if (deadlineEpochMs !== undefined) facts.push(['done by', clockText(deadlineEpochMs)])
+  if (startByEpochMs !== undefined) facts.push(['start by', clockText(startByEpochMs)])
+  if (deadlineEpochMs !== undefined) facts.push(['deadline', clockText(deadlineEpochMs)])
   if (heldTasks !== undefined) facts.push(['held', `tasks ${heldTasks}`])
-  if (job.inputsBytes > 0) facts.push(['brings', formatBytes(job.inputsBytes)])
+  if (job.inputsBytes > 0) facts.push(['inputs', formatBytes(job.inputsBytes)])
   if (outputs.length > 0) facts.push(['outputs', plain(outputsText(outputs))])
   for (const text of unreturnedWarnings(job)) facts.push(['warning', plain(text)])
   return (

@@ -1,4 +1,4 @@
-// The jobs of a user, newest first, or those of all, as far as the site shows them.
+// The job list, newest first: the user's jobs, or all jobs that the site allows the user to see.
 
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { JobsPage } from '../../../http/api/console.ts'
@@ -18,15 +18,15 @@ const ChosenOrders = later('ChosenOrders', () => import('./job-actions.tsx'))
 
 const kinds = ['open', 'failed', 'done', 'cancelled'] as const
 const pageSize = 40
-/** The site's clock is known to the length of an answer. */
+/** Margin for the site's clock, which is known only to within one round trip. */
 const clockGapMs = 1_000
 
 export function Jobs({ query, seesOthers }: Pick<Place, 'query'> & { seesOthers: boolean }): Shown {
   const [kind, text] = [query.get('kind') ?? '', query.get('like') ?? '']
   const [skip, whose] = [Number(query.get('skip') ?? 0), query.get('whose') ?? '']
   const sort = query.get('sort') ?? ''
-  const { asked, wrong } = readWords(text)
-  const which = { kind, ...asked, whose, sort }
+  const { asked: params, wrong } = readWords(text)
+  const which = { kind, ...params, whose, sort }
   const { page, error, renew } = useRows(
     withQuery('v1/view/jobs', { ...which, skip: skip || '', limit: pageSize }),
   )
@@ -38,18 +38,18 @@ export function Jobs({ query, seesOthers }: Pick<Place, 'query'> & { seesOthers:
   const write = (like: string): void => replacePlace(link({ like }))
   const all = counts ? kinds.reduce((sum, one) => sum + counts[one], 0) : 0
   const user = whose === 'all' ? '' : signerNow().user
-  const command = wrong === '' ? listCommand({ kind, asked, user }) : undefined
+  const command = wrong === '' ? listCommand({ kind, asked: params, user }) : undefined
   return (
     <>
       <h1>Jobs</h1>
       <div class="bar">
-        <nav class="tabs" aria-label="which jobs">
+        <nav class="tabs" aria-label="job states">
           <a href={link({ kind: '' })} aria-current={kind === '' ? 'page' : undefined}>
             all<b>{counts && grouped(all)}</b>
           </a>
           {kinds.map((one) => (
             <a href={link({ kind: one })} aria-current={kind === one ? 'page' : undefined}>
-              {one}
+              {one === 'open' ? 'pending, running' : one}
               <b class={one === 'failed' && counts?.failed ? 'failed' : ''}>
                 {counts && grouped(counts[one])}
               </b>
@@ -57,7 +57,7 @@ export function Jobs({ query, seesOthers }: Pick<Place, 'query'> & { seesOthers:
           ))}
         </nav>
         <label class="search wide">
-          <span class="unseen">search by name or words</span>
+          <span class="unseen">search by name or filter</span>
           <input
             type="search"
             id="search"
@@ -80,7 +80,7 @@ export function Jobs({ query, seesOthers }: Pick<Place, 'query'> & { seesOthers:
         </button>
         {seesOthers && (
           <a class="quiet" href={link({ whose: whose === 'all' ? '' : 'all' })}>
-            {whose === 'all' ? 'only mine' : "everybody's"}
+            {whose === 'all' ? 'my jobs' : 'all users'}
           </a>
         )}
       </div>
@@ -102,14 +102,14 @@ export function Jobs({ query, seesOthers }: Pick<Place, 'query'> & { seesOthers:
                 order={{ by: sort || 'age', linkTo: (by: string) => link({ sort: by }) }}
               />
             ) : (
-              <Nothing isFiltered={all > 0 || text !== ''} like={text} />
+              <EmptyList isFiltered={all > 0 || text !== ''} like={text} />
             )}
             <div class="news" role="status">
               {(newer > 0 || page?.isOld) && (
                 <button type="button" class="newer" onClick={renew}>
                   {newer > 0
-                    ? `${plural(newer, 'newer job')}: show ${newer === 1 ? 'it' : 'them'}`
-                    : 'This list has changed: show it anew'}
+                    ? `Show ${plural(newer, 'newer job')}`
+                    : 'This list has changed: refresh'}
                 </button>
               )}
             </div>
@@ -125,15 +125,15 @@ export function Jobs({ query, seesOthers }: Pick<Place, 'query'> & { seesOthers:
           class="link"
           onClick={() => void download(`/${withQuery('v1/view/jobs/csv', which)}`, 'jobs.csv')}
         >
-          save as CSV
+          download CSV
         </button>
-        {command !== undefined && <Command words={command} />}
+        {command !== undefined && <Command line={command} />}
       </div>
     </>
   )
 }
 
-/** What a job waits for is named as in this list, and not by a whole id. */
+/** Replaces the full job IDs in dependency notes with job names from this list. */
 function withNames(rows: readonly JobSummary[]): readonly JobSummary[] {
   const names = new Map(rows.map(({ job, name }) => [job, name]))
   return rows.map((row) => ({
@@ -148,12 +148,12 @@ function withNames(rows: readonly JobSummary[]): readonly JobSummary[] {
   }))
 }
 
-/** From the search to what was found, without a mouse. */
+/** Moves the focus from the search field to the first result on Enter. */
 function toFirst(event: KeyboardEvent): void {
   if (event.key === 'Enter') document.querySelector<HTMLElement>('main tbody a')?.focus()
 }
 
-/** The table, and the orders for those that are chosen in it. */
+/** Shows the table and the actions for the selected jobs. */
 function Rows({
   rows,
   columns,
@@ -165,7 +165,7 @@ function Rows({
 }): Shown {
   const [chosen, setChosen] = useState<readonly string[]>([])
   const own = rows.filter(({ isOthers }) => !isOthers)
-  const meant = own.filter(({ job }) => chosen.includes(job))
+  const selected = own.filter(({ job }) => chosen.includes(job))
   const choose = (job: string): void =>
     setChosen(chosen.includes(job) ? chosen.filter((one) => one !== job) : [...chosen, job])
   return (
@@ -173,53 +173,57 @@ function Rows({
       <Table
         label="jobs"
         rows={rows}
-        columns={[choice(chosen, choose), ...columns]}
+        columns={[selectionColumn(chosen, choose), ...columns]}
         order={order}
         keyOf={(job: JobSummary) => job.job}
       />
-      {meant.length > 0 && (
+      {selected.length > 0 && (
         <div class="chosen">
-          <span>{plural(meant.length, 'job')} chosen</span>
-          {meant.length < own.length && (
+          <span>{plural(selected.length, 'job')} selected</span>
+          {selected.length < own.length && (
             <button type="button" class="link" onClick={() => setChosen(own.map(({ job }) => job))}>
-              choose all {own.length}
+              select all {own.length}
             </button>
           )}
           <button type="button" class="link" onClick={() => setChosen([])}>
-            none
+            clear
           </button>
-          <ChosenOrders jobs={meant} />
+          <ChosenOrders jobs={selected} />
         </div>
       )}
     </>
   )
 }
 
-function Nothing({ isFiltered, like }: { isFiltered: boolean; like: string }): Shown {
+function EmptyList({ isFiltered, like }: { isFiltered: boolean; like: string }): Shown {
   const isId = /^[0-9a-f]{4,12}$/.test(like)
   return isFiltered ? (
     <p class="empty">
-      No job is like that.
+      No matching jobs.
       {isId && (
         <>
           {' '}
-          <a href={linkTo(`jobs/${like}`)}>Look for the id {like}</a>
+          <a href={linkTo(`jobs/${like}`)}>Search for job ID {like}</a>
         </>
       )}
     </p>
   ) : (
     <div class="empty">
       <p>
-        You have no jobs here yet. <a href="#/submit">Hand one in</a>, here or on the command line:
+        You have no jobs here yet. <a href="#/submit">Submit one</a> in the console or on the
+        command line:
       </p>
-      <Command words="gridnode submit -- echo hello" />
+      <Command line="gridnode submit -- echo hello" />
     </div>
   )
 }
 
-function choice(chosen: readonly string[], choose: (job: string) => void): Column<JobSummary> {
+function selectionColumn(
+  chosen: readonly string[],
+  choose: (job: string) => void,
+): Column<JobSummary> {
   return {
-    title: 'choose',
+    title: 'select',
     plain: true,
     cell: ({ job, name, isOthers }) =>
       !isOthers && (
@@ -228,7 +232,7 @@ function choice(chosen: readonly string[], choose: (job: string) => void): Colum
             type="checkbox"
             checked={chosen.includes(job)}
             onChange={() => choose(job)}
-            aria-label={`choose ${plain(name) || job.slice(0, 4)}`}
+            aria-label={`select ${plain(name) || job.slice(0, 4)}`}
           />
         </label>
       ),
@@ -237,44 +241,48 @@ function choice(chosen: readonly string[], choose: (job: string) => void): Colum
 
 interface Listed {
   readonly question: string
-  /** Jobs that came later are in no row. */
+  /** Jobs submitted after this time are not listed. */
   readonly until: number
   page: JobsPage | undefined
-  /** The address of the link that had the focus. */
+  /** URL of the link that had the focus. */
   focused?: string | null
 }
 
-/** Whoever comes back from a job finds the list as it was, and the job that he had opened. */
-let left: Listed | undefined
+/** Restores the list and the focused link when the user navigates back from a job. */
+let lastListed: Listed | undefined
 
 function keepFocus({ target }: FocusEvent): void {
-  if (left) left.focused = (target as Element).getAttribute('href')
+  if (lastListed) lastListed.focused = (target as Element).getAttribute('href')
 }
 
 /**
- * Rows change where they stand. Jobs that came later, or that would stand elsewhere by now, wait
- * until they are asked for.
+ * Loads the rows and updates them in place. New jobs and changes in sort order appear only when the
+ * user refreshes.
  */
-function useRows(question: string): {
+function useRows(url: string): {
   readonly page: JobsPage | undefined
   readonly error: Refused | undefined
   renew(): void
 } {
   const [, again] = useState(0)
-  const begin = (): Listed => ({ question, until: signerNow().at + clockGapMs, page: undefined })
+  const begin = (): Listed => ({
+    question: url,
+    until: signerNow().at + clockGapMs,
+    page: undefined,
+  })
   const now = useRef<Listed | undefined>(undefined)
-  const isBack = !now.current && left?.question === question && history.state === left.until
-  now.current ??= (isBack ? left : undefined) ?? begin()
+  const isBack = !now.current && lastListed?.question === url && history.state === lastListed.until
+  now.current ??= (isBack ? lastListed : undefined) ?? begin()
   const last = useRef(now.current.page)
-  if (now.current.question !== question) now.current = begin()
+  if (now.current.question !== url) now.current = begin()
   const { current } = now
-  const { value, error } = useAnswer<JobsPage>(`${question}&until=${current.until}`, 0, () => {
+  const { value, error } = useAnswer<JobsPage>(`${url}&until=${current.until}`, 0, () => {
     const ids = current.page?.rows.map(({ job }) => job) ?? []
     return ids.length === 0 ? '' : `&shown=${ids.join()}`
   })
   if (value) last.current = current.page = value
   useLayoutEffect(() => {
-    left = current
+    lastListed = current
     if (history.state !== current.until) history.replaceState(current.until, '')
   }, [current])
   useLayoutEffect(() => {
@@ -287,6 +295,6 @@ function useRows(question: string): {
     now.current = begin()
     again(now.current.until)
   }
-  // What was shown stays until the next answer has come.
+  // The previous page stays visible until the next response arrives.
   return { page: last.current, error, renew }
 }

@@ -1,22 +1,27 @@
-// How much memory tasks took of what was asked for, and what would have been enough.
+// Compares the peak memory of tasks with the request, and recommends a request.
 
 import { formatBytes } from '../../../../protocol/base/units.ts'
 
 const mib = 2 ** 20
 const stepMib = 256
-/** What a task has to spare above its peak. */
-const spare = 1.25
+/** Headroom factor above a task's peak memory. */
+const headroom = 1.25
 
-/** Said only where it would make a difference. */
-export function memoryText(peakBytes: number, askedMib: number): string {
-  const enough = Math.ceil((peakBytes * spare) / mib / stepMib) * stepMib
-  const advice = enough <= askedMib * 0.75 ? `: ${formatBytes(enough * mib)} would have done` : ''
-  return `at most ${formatBytes(peakBytes)} of ${formatBytes(askedMib * mib)} of memory${advice}`
+/**
+ * Describes the peak memory, and recommends a smaller request only if the saving is significant.
+ */
+export function memoryText(peakBytes: number, requestedMib: number): string {
+  const enough = Math.ceil((peakBytes * headroom) / mib / stepMib) * stepMib
+  const advice =
+    enough <= requestedMib * 0.75 ? `: ${formatBytes(enough * mib)} would be enough` : ''
+  return `peak memory ${formatBytes(peakBytes)} of ${formatBytes(requestedMib * mib)}${advice}`
 }
 
-/** The next try of a task that was killed for its memory: twice as much, as often as it takes. */
-export function moreMemoryMib(peakBytes: number, askedMib: number): number {
-  let enough = askedMib * 2
-  while (enough * mib < peakBytes * spare) enough *= 2
+/**
+ * Returns the request for retrying a task that ran out of memory: doubled until it covers the peak.
+ */
+export function moreMemoryMib(peakBytes: number, requestedMib: number): number {
+  let enough = requestedMib * 2
+  while (enough * mib < peakBytes * headroom) enough *= 2
   return enough
 }

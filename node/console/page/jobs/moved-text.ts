@@ -1,4 +1,4 @@
-// What it means to move whole jobs, in numbers.
+// Describes the effect of moving entire jobs, with task counts.
 
 import type { JobSummary } from '../../../http/api/jobs.ts'
 import { grouped, plural } from '../shared/format.ts'
@@ -11,13 +11,12 @@ export function movedText(jobs: readonly JobSummary[]): string {
   const where = sites.length > 0 && sites.length <= 3 ? ` at ${sites.join(' and ')}` : ''
   return [
     runs === 1 &&
-      `1 task runs${where}: it is ended and starts again elsewhere. What it used is ` + 'charged.',
+      `1 running task${where} will be terminated and restarted elsewhere. Usage so far is charged.`,
     runs > 1 &&
-      `${grouped(runs)} tasks run${where}: they are ended and start again elsewhere. ` +
-        'What they used is charged.',
-    queued > 0 &&
-      `${plural(queued, 'task')} in queues there ${queued === 1 ? 'leaves' : 'leave'} ` + 'them.',
-    waits > 0 && `${plural(waits, 'task')} that no site has yet will go elsewhere, too.`,
+      `${grouped(runs)} running tasks${where} will be terminated and restarted elsewhere. ` +
+        'Usage so far is charged.',
+    queued > 0 && `${plural(queued, 'queued task')} will be withdrawn.`,
+    waits > 0 && `${plural(waits, 'pending task')} will also run elsewhere.`,
   ]
     .filter((sentence) => sentence !== false)
     .join(' ')

@@ -1,5 +1,5 @@
-// "Tell me when it ends": a message of the browser, which is asked for leave when somebody wants
-// one, and not before.
+// The checkbox that enables a browser notification when a job ends. Permission is requested only
+// when the user checks it.
 
 import { useState } from 'preact/hooks'
 import type { JobSummary } from '../../../http/api/jobs.ts'
@@ -8,14 +8,14 @@ import { tellEnds } from './ended-jobs.ts'
 import { constraintEnd, wishedEnds } from './watched-jobs.ts'
 
 export function TellEnd({ job: { job } }: { job: JobSummary }): Shown {
-  const [isWished, setWished] = useState(wishedEnds().includes(job))
+  const [isWatched, setWatched] = useState(wishedEnds().includes(job))
   const [problem, setProblem] = useState('')
   const change = async (event: Event): Promise<void> => {
     const { checked } = event.target as HTMLInputElement
-    const why = checked ? await whyNot() : ''
+    const why = checked ? await checkNotifications() : ''
     setProblem(why)
-    setWished(checked && why === '')
-    // A box that stays as it was is not drawn again.
+    setWatched(checked && why === '')
+    // Resets the checkbox directly, because unchanged state does not trigger a render.
     if (why !== '') (event.target as HTMLInputElement).checked = false
     constraintEnd(job, checked && why === '')
     void tellEnds()
@@ -23,31 +23,29 @@ export function TellEnd({ job: { job } }: { job: JobSummary }): Shown {
   return (
     <>
       <label class="tell">
-        <input type="checkbox" checked={isWished} onChange={(event) => void change(event)} /> tell
-        me when it ends
+        <input type="checkbox" checked={isWatched} onChange={(event) => void change(event)} />{' '}
+        notify me when it ends
       </label>
       {problem !== '' && (
         <p class="refusal" role="alert">
-          {problem} A mail comes with Alter…, “tell me of: end”.
+          {problem} For mail, choose Alter… and set “notify on” to end.
         </p>
       )}
     </>
   )
 }
 
-/** Why the browser shows no message; '' when it does. */
-async function whyNot(): Promise<string> {
-  if (!('Notification' in window)) return 'This browser shows no messages of pages.'
+/** Returns the reason why the browser cannot show notifications, or '' if it can. */
+async function checkNotifications(): Promise<string> {
+  if (!('Notification' in window)) return 'This browser does not support notifications.'
   if ((await Notification.requestPermission()) !== 'granted') {
-    return (
-      `This browser does not allow it: its settings for ${location.host} have ` + '“notifications”.'
-    )
+    return `Notifications are blocked. Allow them in the browser's settings for ${location.host}.`
   }
   try {
-    // Some browsers of phones have it and refuse; they say so only now.
+    // Some mobile browsers expose the API but throw when it is used.
     new Notification('gridnode', { tag: 'gridnode', silent: true }).close()
     return ''
   } catch {
-    return 'This browser shows messages of installed programs only.'
+    return 'This browser shows notifications only for installed apps.'
   }
 }

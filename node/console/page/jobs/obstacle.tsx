@@ -1,4 +1,4 @@
-// Tells the owner of a job that no known site can run what to change, and offers a smaller request.
+// Explains why no known site can run a job, and offers to resubmit it with a smaller request.
 
 import { amountText } from '../../../../protocol/rules/jobs/shortfall.ts'
 import type { JobDetail } from '../../../http/api/jobs.ts'

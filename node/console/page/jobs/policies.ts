@@ -1,5 +1,5 @@
-// What other policies would have made of the bids of a round: who would have got the tasks, for how
-// much, and when all would have been done.
+// Computes the outcome of a round's bids under other policies: the winning sites, the price and the
+// completion time.
 
 import type { WhyResponse } from '../../../http/api/jobs.ts'
 
@@ -9,12 +9,14 @@ export interface PolicyRow {
   readonly policy: string
   readonly isOwn: boolean
   readonly sites: readonly { readonly site: string; readonly tasks: number }[]
-  /** The most that all tasks can cost, in microcredits; absent where a bid has no price. */
+  /** Maximum cost of all tasks, in microcredits; absent if a bid has no price. */
   readonly price?: string
   readonly seconds?: number
 }
 
-/** The job's own first; empty where every policy would have come to the same. */
+/**
+ * Returns one row per policy, the job's own first, or none if all policies give the same result.
+ */
 export function policyRows({ policy, rows, otherPolicies = [] }: Round): readonly PolicyRow[] {
   if (otherPolicies.length === 0) return []
   const own = rows

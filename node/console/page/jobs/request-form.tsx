@@ -1,4 +1,4 @@
-// What `gridnode move` and `gridnode signal` have to be told.
+// The form for the arguments of `gridnode move` and `gridnode signal`.
 
 import type { JobSummary } from '../../../http/api/jobs.ts'
 import { plain, plural } from '../shared/format.ts'
@@ -18,23 +18,23 @@ export function AskForm({
   verb,
   jobs,
   tasks,
-  give,
+  send,
 }: {
   verb: 'move' | 'signal'
   jobs: readonly JobSummary[]
   tasks: string | undefined
-  give: (constraint: Constraint) => void
+  send: (options: Constraint) => void
 }): Shown {
   const isMove = verb === 'move'
-  const word = isMove ? 'Move' : 'Signal'
-  const meant = jobs.filter((job) => ordersFor(job).includes('move'))
+  const label = isMove ? 'Move' : 'Signal'
+  const targets = jobs.filter((job) => ordersFor(job).includes('move'))
   const what =
     tasks !== undefined
       ? `tasks ${tasks}`
-      : meant.length > 1
-        ? plural(meant.length, 'job')
+      : targets.length > 1
+        ? plural(targets.length, 'job')
         : jobs.length > 1
-          ? namesOf(meant)
+          ? namesOf(targets)
           : 'the job'
   const submit = (event: SubmitEvent): void => {
     event.preventDefault()
@@ -44,24 +44,25 @@ export function AskForm({
       .split(',')
       .map((site) => site.trim())
       .filter((site) => site !== '')
-    give(isMove ? { sites } : { signal: value })
+    send(isMove ? { sites } : { signal: value })
   }
   return (
     <form onSubmit={submit}>
       <h2>
-        {word} {what}
+        {label} {what}
       </h2>
-      {isMove && meant.length > 1 && <p class="note">{namesOf(meant)}</p>}
+      {isMove && targets.length > 1 && <p class="note">{namesOf(targets)}</p>}
       {isMove && (
         <p>
           {tasks === undefined
-            ? movedText(meant)
-            : 'Those of them that run are ended, and start again elsewhere. What they used is charged.'}
+            ? movedText(targets)
+            : 'Running tasks among them will be terminated and restarted elsewhere. Usage so ' +
+              'far is charged.'}
         </p>
       )}
       <label>
         <span class="note">
-          {isMove ? 'only to (names with commas; empty: any other site)' : 'which'}
+          {isMove ? 'target sites (comma-separated; empty for any other site)' : 'signal'}
         </span>{' '}
         {isMove ? (
           <input name="what" />
@@ -75,14 +76,14 @@ export function AskForm({
       </label>
       <p class="choices">
         <button class="plain strong">
-          {word} {what}
+          {label} {what}
         </button>{' '}
         <button
           type="button"
           class="plain"
           onClick={(event: Event) => (event.target as Element).closest('dialog')?.close()}
         >
-          Leave it
+          Close
         </button>
       </p>
     </form>

@@ -1,18 +1,18 @@
-// Hands in again what has failed of a job: all of it together, and with more memory what was killed
-// for that, or with more time what reached its walltime.
+// Buttons that resubmit a job's failed tasks: all of them, those that ran out of memory with more
+// memory, or those that timed out with more walltime.
 
 import { useState } from 'preact/hooks'
 import { formatBytes, formatDuration } from '../../../../protocol/base/units.ts'
 import type { JobDetail, TaskRow, TasksPage } from '../../../http/api/jobs.ts'
 import { Refusal } from '../shared/components.tsx'
-import { grouped } from '../shared/format.ts'
+import { plural, grouped } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { linkTo, withQuery } from '../shared/route.ts'
 import { ask, Refused } from '../shared/session.ts'
 import { moreMemoryMib } from './memory-text.ts'
 import { againQuery, isForMemory, longerQuery, peakOf } from './resubmit-tasks.ts'
 
-/** The site gives no more rows at once, and no more of such answers are asked for. */
+/** The daemon's page size limit, and the maximum number of pages requested. */
 const [rowsMax, pagesMax] = [200, 100]
 
 export function FailedAgain({ job }: { job: JobDetail }): Shown {
@@ -20,33 +20,33 @@ export function FailedAgain({ job }: { job: JobDetail }): Shown {
   const { failed, total } = job.tasks
   const known = job.taskRows.filter(({ state }) => state === 'failed')
   const large = known.filter(isForMemory)
-  const slow = known.filter(isForTime)
+  const slow = known.filter(isTimeout)
   const go = async (more?: 'memory' | 'walltime'): Promise<void> => {
     try {
       const rows = known.length < failed ? await allFailed(job.job) : known
       location.hash = linkTo(
         'submit',
         more === 'walltime'
-          ? longerQuery(job, rows.filter(isForTime))
+          ? longerQuery(job, rows.filter(isTimeout))
           : againQuery(job, more === 'memory' ? rows.filter(isForMemory) : rows, more === 'memory'),
       )
     } catch (cause) {
       setProblem(
-        cause instanceof Refused ? cause : new Refused('away', 'The site does not answer.'),
+        cause instanceof Refused ? cause : new Refused('away', 'The site is not responding.'),
       )
     }
   }
   const more = formatBytes(moreMemoryMib(peakOf(large), job.memoryMib) * 2 ** 20)
-  const all = total === 1 ? 'it' : failed === 1 ? 'this task' : `all ${grouped(failed)}`
-  // Of very many, nobody has counted them yet.
-  const some = known.length < failed ? 'those' : `the ${large.length}`
+  const all =
+    total === 1 ? 'the job' : failed === 1 ? '1 failed task' : `${grouped(failed)} failed tasks`
+  // The count is unknown if not all failed tasks are loaded.
+  const some = known.length < failed ? 'the tasks' : `the ${plural(large.length, 'task')}`
   return (
     <>
       <p class="choices">
         {large.length > 0 && (
           <button type="button" class="plain" onClick={() => void go('memory')}>
-            Hand {large.length === failed ? all : `${some} that ran out of memory`} in again with{' '}
-            {more}
+            Resubmit {large.length === failed ? all : `${some} that ran out of memory`} with {more}
           </button>
         )}
         {slow.length > 0 && (
@@ -57,7 +57,7 @@ export function FailedAgain({ job }: { job: JobDetail }): Shown {
         )}
         {large.length < failed && (
           <button type="button" class="plain" onClick={() => void go()}>
-            Hand {all} in again
+            Resubmit {all}
           </button>
         )}
       </p>
@@ -66,7 +66,7 @@ export function FailedAgain({ job }: { job: JobDetail }): Shown {
   )
 }
 
-function isForTime({ reason }: TaskRow): boolean {
+function isTimeout({ reason }: TaskRow): boolean {
   return reason === 'walltime'
 }
 
@@ -74,11 +74,11 @@ async function allFailed(job: string): Promise<readonly TaskRow[]> {
   const rows: TaskRow[] = []
   let from: number | undefined = 0
   for (let page = 0; page < pagesMax && from !== undefined; page++) {
-    const answer: TasksPage = await ask<TasksPage>(
+    const response: TasksPage = await ask<TasksPage>(
       withQuery(`v1/view/jobs/${job}/tasks`, { state: 'failed', from, limit: rowsMax }),
     )
-    rows.push(...answer.rows)
-    from = answer.next
+    rows.push(...response.rows)
+    from = response.next
   }
   return rows
 }

@@ -1,4 +1,4 @@
-// Which tasks are handed in again after they have failed, and with how much memory.
+// Selects the tasks, memory and walltime for resubmitting failed tasks.
 
 import { formatRanges, rangesOf } from '../../../../protocol/base/ranges.ts'
 import { taskReasonOf } from '../../../../protocol/rules/jobs/legacy-reasons.ts'
@@ -10,7 +10,7 @@ export function isForMemory(task: Pick<TaskRow, 'state' | 'reason' | 'detail'>):
   return taskReasonOf(task) === 'memory'
 }
 
-/** For the address of the form, which is filled with what these tasks were. */
+/** Returns the URL parameters that prefill the submit form with these tasks. */
 export function againQuery(
   { job, tasks, memoryMib }: Pick<JobDetail, 'job' | 'tasks' | 'memoryMib'>,
   rows: readonly TaskRow[],
@@ -23,7 +23,7 @@ export function againQuery(
   }
 }
 
-/** For tasks that were killed at their time limit: the same tasks with twice the walltime. */
+/** Returns the URL parameters for resubmitting timed-out tasks with twice the walltime. */
 export function longerQuery(
   job: Pick<JobDetail, 'job' | 'tasks' | 'memoryMib' | 'walltimeSeconds'>,
   rows: readonly TaskRow[],
@@ -31,7 +31,7 @@ export function longerQuery(
   return { ...againQuery(job, rows, false), walltime: durationOption(2 * job.walltimeSeconds) }
 }
 
-/** The option of the form that removes an obstacle; undefined if no smaller request does. */
+/** Returns the form option that removes an obstacle, or undefined if no smaller request does. */
 export function smallerRequest({ reason, most }: Obstacle):
   | {
       readonly option: 'cores' | 'memory' | 'gpus' | 'walltime'
@@ -56,5 +56,5 @@ function durationOption(seconds: number): string {
 }
 
 export function peakOf(rows: readonly TaskRow[]): number {
-  return rows.reduce((most, { memoryBytesPeak = 0 }) => Math.max(most, memoryBytesPeak), 0)
+  return rows.reduce((max, { memoryBytesPeak = 0 }) => Math.max(max, memoryBytesPeak), 0)
 }

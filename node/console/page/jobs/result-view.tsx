@@ -1,5 +1,5 @@
-// Looks at a result in place: text as text, and pictures that are known by their first bytes. All
-// else is only saved.
+// Previews a result file: text, or an image recognized by its magic bytes. Other files can only be
+// downloaded.
 
 import { useEffect, useState } from 'preact/hooks'
 import { formatBytes } from '../../../../protocol/base/units.ts'
@@ -10,40 +10,40 @@ import type { Shown } from '../shared/html.ts'
 import { askBytes, Refused } from '../shared/session.ts'
 
 const textBytesMax = 256 * 1024
-const pictureBytesMax = 20 * 1024 * 1024
+const imageBytesMax = 20 * 1024 * 1024
 
-/** How each kind begins, one character a byte. */
-const pictures: readonly (readonly [type: string, start: RegExp])[] = [
+/** Magic bytes of each image type, one character per byte. */
+const imageTypes: readonly (readonly [type: string, start: RegExp])[] = [
   ['image/png', /^\x89PNG\r\n\x1a\n/],
   ['image/jpeg', /^\xff\xd8\xff/],
   ['image/gif', /^GIF8[79]a/],
   ['image/webp', /^RIFF[^]{4}WEBP/],
 ]
 
-type Seen =
+type Preview =
   | { readonly kind: 'text'; readonly text: string }
   | { readonly kind: 'picture'; readonly url: string }
   | { readonly kind: 'other' }
   | { readonly kind: 'refused'; readonly error: Refused }
 
 export function ResultView({ path, file }: { path: string; file: ResultFile }): Shown {
-  const [seen, setSeen] = useState<Seen>()
+  const [preview, setPreview] = useState<Preview>()
   useEffect(() => {
     const stop = new AbortController()
     let url = ''
-    setSeen(undefined)
-    look(path, file, stop.signal).then(
+    setPreview(undefined)
+    loadPreview(path, file, stop.signal).then(
       (found) => {
         if (found.kind === 'picture') url = found.url
         if (stop.signal.aborted) URL.revokeObjectURL(url)
-        else setSeen(found)
+        else setPreview(found)
       },
       (cause: unknown) => {
         if (!stop.signal.aborted) {
-          setSeen({
+          setPreview({
             kind: 'refused',
             error:
-              cause instanceof Refused ? cause : new Refused('away', 'The site does not answer.'),
+              cause instanceof Refused ? cause : new Refused('away', 'The site is not responding.'),
           })
         }
       },
@@ -53,16 +53,16 @@ export function ResultView({ path, file }: { path: string; file: ResultFile }): 
       URL.revokeObjectURL(url)
     }
   }, [path, file.sizeBytes])
-  if (!seen) return <span />
-  if (seen.kind === 'refused') return <Refusal error={seen.error} />
-  if (seen.kind === 'picture') return <img class="result" src={seen.url} alt={file.path} />
-  if (seen.kind === 'other') {
-    return <p class="empty">This is neither text nor a picture that can be shown here.</p>
+  if (!preview) return <span />
+  if (preview.kind === 'refused') return <Refusal error={preview.error} />
+  if (preview.kind === 'picture') return <img class="result" src={preview.url} alt={file.path} />
+  if (preview.kind === 'other') {
+    return <p class="empty">No preview is available for this file type.</p>
   }
   return (
     <>
       <pre class="text log" tabIndex={0} role="region" aria-label={file.path}>
-        {seen.text === '' ? <span class="empty">It is empty.</span> : plain(seen.text)}
+        {preview.text === '' ? <span class="empty">The file is empty.</span> : plain(preview.text)}
       </pre>
       {file.sizeBytes > textBytesMax && (
         <p class="hint">
@@ -73,12 +73,16 @@ export function ResultView({ path, file }: { path: string; file: ResultFile }): 
   )
 }
 
-async function look(path: string, { sizeBytes }: ResultFile, signal: AbortSignal): Promise<Seen> {
+async function loadPreview(
+  path: string,
+  { sizeBytes }: ResultFile,
+  signal: AbortSignal,
+): Promise<Preview> {
   const first = await askBytes(path, textBytesMax, signal)
   const start = String.fromCharCode(...first.subarray(0, 16))
-  const [type] = pictures.find(([, known]) => known.test(start)) ?? []
-  if (type !== undefined && sizeBytes <= pictureBytesMax) {
-    const all = sizeBytes <= first.length ? first : await askBytes(path, pictureBytesMax, signal)
+  const [type] = imageTypes.find(([, known]) => known.test(start)) ?? []
+  if (type !== undefined && sizeBytes <= imageBytesMax) {
+    const all = sizeBytes <= first.length ? first : await askBytes(path, imageBytesMax, signal)
     return { kind: 'picture', url: URL.createObjectURL(new Blob([all], { type })) }
   }
   if (type !== undefined || first.includes(0)) return { kind: 'other' }

@@ -1,4 +1,4 @@
-// What a job has left: its files with their sizes, to be looked at and saved.
+// The results tab of a job: lists its output files for preview and download.
 
 import { useState } from 'preact/hooks'
 import { formatBytes } from '../../../../protocol/base/units.ts'
@@ -25,8 +25,8 @@ export function Results({ job, query }: { job: JobDetail; query: Place['query'] 
   if (files.length === 0 && from !== '') {
     return (
       <p class="empty">
-        No task from {from} on has left results.{' '}
-        <a href={linkTo(`jobs/${job.job}/results`)}>From the first</a>
+        No results from task {from} onward.{' '}
+        <a href={linkTo(`jobs/${job.job}/results`)}>Show from the first task</a>
       </p>
     )
   }
@@ -34,36 +34,40 @@ export function Results({ job, query }: { job: JobDetail; query: Place['query'] 
     return (
       <p class="empty">
         {job.endedEpochMs === undefined
-          ? 'Results appear here as tasks end.'
-          : 'It left no results.'}
+          ? 'Results appear here as tasks finish.'
+          : 'The job produced no results.'}
       </p>
     )
   }
   const own = `/v1/jobs/${job.job}/results`
-  const bring = (path: string, name: string): void => {
+  const startDownload = (path: string, name: string): void => {
     download(path, name).then(
       () => setProblem(undefined),
       (cause) =>
         setProblem(
-          cause instanceof Refused ? cause : new Refused('away', 'the site does not answer'),
+          cause instanceof Refused ? cause : new Refused('away', 'the site is not responding'),
         ),
     )
   }
   const pathOf = (path: string): string => `${own}/file?path=${encodeURIComponent(path)}`
-  const acts: Acts = {
-    save: (path) => bring(pathOf(path), path.replace(/^.*\//, '')),
+  const actions: FileActions = {
+    save: (path) => startDownload(pathOf(path), path.replace(/^.*\//, '')),
     linkOf: (path) => linkTo(`jobs/${job.job}/results`, { from, file: path }),
   }
   const shown = files.find(({ path }) => path === query.get('file'))
-  const groups = groupsOf(files, isArray ? taskOf : folderOf)
+  const groups = groupsOf(files, isArray ? taskOf : directoryOf)
   const isPart = from !== '' || nextTask !== undefined
   return (
     <>
       <p class="answer">
         {plural(files.length, 'file')}, {sizeOf(files)}
         {isPart && ' on this page'}{' '}
-        <button type="button" class="plain" onClick={() => bring(`${own}/all`, `${job.job}.tar`)}>
-          Save all
+        <button
+          type="button"
+          class="plain"
+          onClick={() => startDownload(`${own}/all`, `${job.job}.tar`)}
+        >
+          Download all
         </button>
         {isArray && isPart && <FromTask job={job.job} from={from} />}
       </p>
@@ -72,9 +76,9 @@ export function Results({ job, query }: { job: JobDetail; query: Place['query'] 
         <>
           <h2>{plain(shown.path)}</h2>
           <p class="head">
-            <a href={acts.linkOf('')}>close</a>{' '}
-            <button type="button" class="link" onClick={() => acts.save(shown.path)}>
-              save as a file
+            <a href={actions.linkOf('')}>close</a>{' '}
+            <button type="button" class="link" onClick={() => actions.save(shown.path)}>
+              download
             </button>
           </p>
           <ResultView path={pathOf(shown.path)} file={shown} />
@@ -84,21 +88,21 @@ export function Results({ job, query }: { job: JobDetail; query: Place['query'] 
         label="results"
         columns={
           isArray
-            ? inGroups('task', acts)
+            ? inGroups('task', actions)
             : groups.length > 1
-              ? inGroups('folder', acts)
-              : ofOne(acts)
+              ? inGroups('directory', actions)
+              : ofOne(actions)
         }
         rows={isArray || groups.length > 1 ? groups : groupsOf(files, ({ path }) => path)}
         keyOf={(group: Group) => group.name}
       />
       {leftOut > 0 && (
-        <p class="note">{plural(leftOut, 'more file')}: all of them are saved together.</p>
+        <p class="note">{plural(leftOut, 'more file')}: use Download all to get them.</p>
       )}
       {nextTask !== undefined && (
         <p class="more">
           <a href={linkTo(`jobs/${job.job}/results`, { from: nextTask })}>
-            from task {nextTask} on
+            next page, from task {nextTask}
           </a>
         </p>
       )}
@@ -127,8 +131,8 @@ interface Group {
 }
 
 const taskOf = ({ path }: ResultFile): string => path.replace(/\/.*/, '')
-/** '' at the top. */
-const folderOf = ({ path }: ResultFile): string => path.replace(/[^/]*$/, '')
+/** Returns the file's directory; '' at the top level. */
+const directoryOf = ({ path }: ResultFile): string => path.replace(/[^/]*$/, '')
 
 function groupsOf(
   files: readonly ResultFile[],
@@ -139,13 +143,13 @@ function groupsOf(
     .toSorted((one, other) => Number(other.name === '') - Number(one.name === ''))
 }
 
-interface Acts {
+interface FileActions {
   save(path: string): void
-  /** To the page that shows it. */
+  /** Returns the link to the file's preview. */
   linkOf(path: string): string
 }
 
-function inGroups(title: 'task' | 'folder', acts: Acts): readonly Column<Group>[] {
+function inGroups(title: 'task' | 'directory', actions: FileActions): readonly Column<Group>[] {
   const isTask = title === 'task'
   return [
     { title, number: isTask, cell: ({ name }) => plain(name) || '.' },
@@ -163,7 +167,7 @@ function inGroups(title: 'task' | 'folder', acts: Acts): readonly Column<Group>[
             <li>
               <File
                 file={file}
-                acts={acts}
+                actions={actions}
                 name={file.path.slice(name.length + (isTask ? 1 : 0))}
               />{' '}
               <span class="note">{formatBytes(file.sizeBytes)}</span>
@@ -175,26 +179,34 @@ function inGroups(title: 'task' | 'folder', acts: Acts): readonly Column<Group>[
   ]
 }
 
-function ofOne(acts: Acts): readonly Column<Group>[] {
+function ofOne(actions: FileActions): readonly Column<Group>[] {
   return [
     {
       title: 'file',
-      cell: ({ name, files: [file] }) => file && <File file={file} acts={acts} name={name} />,
+      cell: ({ name, files: [file] }) => file && <File file={file} actions={actions} name={name} />,
     },
     { title: 'size', wide: true, cell: ({ files: [file] }) => formatBytes(file!.sizeBytes) },
   ]
 }
 
-function File({ file, name, acts }: { file: ResultFile; name: string; acts: Acts }): Shown {
+function File({
+  file,
+  name,
+  actions,
+}: {
+  file: ResultFile
+  name: string
+  actions: FileActions
+}): Shown {
   return (
     <>
-      <a href={acts.linkOf(file.path)}>{plain(name)}</a>{' '}
+      <a href={actions.linkOf(file.path)}>{plain(name)}</a>{' '}
       <button
         type="button"
         class="link"
-        title="save"
-        aria-label={`save ${plain(name)}`}
-        onClick={() => acts.save(file.path)}
+        title="download"
+        aria-label={`download ${plain(name)}`}
+        onClick={() => actions.save(file.path)}
       >
         ↓
       </button>

@@ -1,4 +1,4 @@
-// How far the tasks of a job are, in a row of a table: in numbers, and as a short bar.
+// Shows a job's progress in a table row, as task counts and a short bar.
 
 import type { TaskCounts } from '../../../http/api/jobs.ts'
 import { grouped, signs } from '../shared/format.ts'

@@ -1,17 +1,17 @@
-// The map of a job's tasks: a field for each, or for as many as fit, in which the worst state
-// shows. Arrows move, Enter lists the tasks of a field.
+// The task map of a job: one cell per task or group of tasks, showing the worst state. Arrow keys
+// move the focus, and Enter lists a cell's tasks.
 
 import { useRef } from 'preact/hooks'
 import type { TaskMap } from '../../../http/api/console.ts'
 import { plural, signs } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 
-/** A full field is done and an empty one waits, so that the others catch the eye. */
+/** States without a symbol (filled for done, empty for waiting), so that other states stand out. */
 const unsigned: readonly string[] = ['done', 'waiting']
 
 type Field = TaskMap['fields'][number]
 
-/** @param chosen the tasks of the chosen field, as ranges */
+/** @param chosen the task ranges of the selected cell */
 export function TaskFields({
   map: { fields, tasksEach },
   chosen,
@@ -50,7 +50,7 @@ export function TaskFields({
         role="group"
         ref={group}
         onKeyDown={move}
-        aria-label="map of the tasks: arrows move, Enter lists"
+        aria-label="task map: arrow keys move, Enter lists the tasks"
       >
         {fields.map((field, index) => (
           <button
@@ -67,7 +67,9 @@ export function TaskFields({
           </button>
         ))}
       </div>
-      {tasksEach > 1 && <p class="hint">each field {plural(tasksEach, 'task')}, the worst shows</p>}
+      {tasksEach > 1 && (
+        <p class="hint">each cell shows the worst state of {plural(tasksEach, 'task')}</p>
+      )}
     </>
   )
 }

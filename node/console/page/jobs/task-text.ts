@@ -1,4 +1,4 @@
-// How tasks and jobs have ended, in words.
+// Describes how tasks and jobs ended.
 
 import { formatBytes } from '../../../../protocol/base/units.ts'
 import { taskReasonOf } from '../../../../protocol/rules/jobs/legacy-reasons.ts'
@@ -9,25 +9,25 @@ import { isForMemory } from './resubmit-tasks.ts'
 
 const causesMax = 3
 
-/** @param memoryMib what it had asked for */
+/** @param memoryMib the memory that the task requested */
 export function taskWords(row: TaskRow, memoryMib: number): string {
   const { exitCode, detail = '', memoryBytesPeak: peak = 0 } = row
   if (isForMemory(row)) {
-    const took = peak > 0 ? `it took ${formatBytes(peak)}, and ` : ''
-    return `killed for its memory: ${took}had asked for ${formatBytes(memoryMib * 2 ** 20)}`
+    const took = peak > 0 ? `used ${formatBytes(peak)}, ` : ''
+    return `out of memory: ${took}requested ${formatBytes(memoryMib * 2 ** 20)}`
   }
   if (taskReasonOf(row) === 'exit_code') return exitCodeText(exitCode ?? -1)
   const code = exitCode === undefined || exitCode <= 0 ? '' : `exit code ${exitCode}`
-  // Beside a failure, a figure for memory would suggest that memory was the cause.
+  // Omits memory usage for a failed task, where it would suggest that memory was the cause.
   const memory = peak > 0 && row.state !== 'failed' ? `${formatBytes(peak)} of memory` : ''
   return [code, plain(detail), memory].filter((part) => part !== '').join(', ')
 }
 
-/** `2 killed for their memory, 1 exit code 3`: the most frequent causes. */
+/** Summarizes the most frequent causes, such as `2 out of memory, 1 exit code 3`. */
 export function causesOf(failed: readonly TaskRow[]): string {
   const causes = Map.groupBy(failed, (row) =>
     isForMemory(row)
-      ? 'killed for their memory'
+      ? 'out of memory'
       : (row.exitCode ?? 0) > 0
         ? `exit code ${row.exitCode}`
         : plain(row.detail ?? ''),
@@ -35,11 +35,11 @@ export function causesOf(failed: readonly TaskRow[]): string {
   const all = [...causes]
     .map(([words, rows]) => ({ words, count: rows.length }))
     .toSorted((one, other) => other.count - one.count)
-  const told = all.slice(0, causesMax).map(({ words, count }) => `${grouped(count)} ${words}`)
-  return [...told, ...(all.length > causesMax ? ['others'] : [])].join(', ')
+  const listed = all.slice(0, causesMax).map(({ words, count }) => `${grouped(count)} ${words}`)
+  return [...listed, ...(all.length > causesMax ? ['others'] : [])].join(', ')
 }
 
-/** `sweep: 3 of 1,000 tasks failed`, for whoever looks at something else. */
+/** Returns the text of a browser notification, such as `sweep: 3 of 1,000 tasks failed`. */
 export function endWords({ job, name, state, note, tasks }: JobSummary): {
   readonly title: string
   readonly body: string

@@ -1,5 +1,5 @@
-// Why the tasks of a job are where they are, or nowhere: the answer in a sentence, then what each
-// site said in each round.
+// The placement tab of a job: a summary of where its tasks were placed and why, then each site's
+// response in each round.
 
 import { useState } from 'preact/hooks'
 import { formatDuration } from '../../../../protocol/base/units.ts'
@@ -23,14 +23,14 @@ export function Why({ job }: { job: JobDetail }): Shown {
       <p class="answer">
         {last
           ? answerOf(last, laterOf(job, value))
-          : 'No site was asked yet. What is said above is all that it waits for.'}
+          : 'No bids have been requested yet. The job is pending only for the reason shown above.'}
       </p>
       {(value.givenBack ?? [])
-        .filter(({ words }) => words !== '')
+        .filter(({ words: response }) => response !== '')
         .slice(-5)
         .map((one) => (
           <p class="note">
-            given back by {one.site} at {clockText(one.epochMs)}: {sentence(one.words)}
+            returned by {one.site} at {clockText(one.epochMs)}: {sentence(one.words)}
           </p>
         ))}
       {last && <RoundOf round={last} />}
@@ -39,15 +39,15 @@ export function Why({ job }: { job: JobDetail }): Shown {
   )
 }
 
-/** Tasks beyond the slots of the first round: they followed where others had ended. */
+/** Counts the tasks beyond the first round's slots, which started as earlier tasks finished. */
 function laterOf({ tasks: { total, waiting } }: JobDetail, { rounds }: WhyResponse): number {
   const [first, ...more] = rounds
   if (!first || more.length > 0) return 0
-  const got = first.rows.reduce((sum, { awardedTasks = 0 }) => sum + awardedTasks, 0)
-  return got === 0 ? 0 : Math.max(0, total - waiting - got)
+  const awarded = first.rows.reduce((sum, { awardedTasks = 0 }) => sum + awardedTasks, 0)
+  return awarded === 0 ? 0 : Math.max(0, total - waiting - awarded)
 }
 
-/** A job that waits for long has many rounds, most of them alike. */
+/** Collapses earlier rounds, because a long-pending job has many similar ones. */
 function Earlier({ rounds }: { rounds: readonly Round[] }): Shown {
   const [isOpen, setOpen] = useState(false)
   if (isOpen) {
@@ -63,12 +63,12 @@ function Earlier({ rounds }: { rounds: readonly Round[] }): Shown {
 }
 
 const verdicts: Readonly<Record<WhyRow['verdict'], string>> = {
-  bid: 'bids',
-  refused: 'refuses',
-  unfit: 'does not fit',
-  silent: 'did not answer',
-  not_asked: 'was not asked',
-  late: 'answered too late',
+  bid: 'bid',
+  refused: 'refused',
+  unfit: 'not eligible',
+  silent: 'no response',
+  not_asked: 'not contacted',
+  late: 'responded too late',
 }
 
 const inSeconds = (seconds: number | undefined): string =>
@@ -78,16 +78,16 @@ const site: Column<WhyRow> = { title: 'site', cell: (row) => row.site }
 const offers: readonly Column<WhyRow>[] = [
   { title: 'slots', number: true, cell: ({ slots }) => slots ?? '' },
   {
-    title: 'a task',
+    title: 'price per task',
     number: true,
     cell: ({ taskPrice }) => (taskPrice === undefined ? '' : credits(taskPrice)),
   },
   { title: 'start', number: true, cell: ({ startInSeconds }) => inSeconds(startInSeconds) },
-  { title: 'done in', number: true, cell: (row) => inSeconds(row.completionInSeconds) },
-  { title: 'got', number: true, cell: ({ awardedTasks }) => awardedTasks ?? '' },
+  { title: 'completion', number: true, cell: (row) => inSeconds(row.completionInSeconds) },
+  { title: 'awarded', number: true, cell: ({ awardedTasks }) => awardedTasks ?? '' },
 ]
-const words: Column<WhyRow> = {
-  title: 'answer',
+const response: Column<WhyRow> = {
+  title: 'response',
   wide: true,
   cell: ({ verdict, detail }) => `${verdicts[verdict]}${detail ? `: ${sentence(detail)}` : ''}`,
 }
@@ -104,7 +104,7 @@ function RoundOf({ round }: { round: Round }): Shown {
       <Table
         label={label}
         rows={round.rows}
-        columns={hasBids ? [site, ...offers, words] : [site, words]}
+        columns={hasBids ? [site, ...offers, response] : [site, response]}
         keyOf={(row: WhyRow) => row.site}
       />
       {unnamed !== '' && <p class="note">{unnamed}</p>}
@@ -116,13 +116,13 @@ function RoundOf({ round }: { round: Round }): Shown {
 const policyColumns: readonly Column<PolicyRow>[] = [
   { title: 'policy', cell: ({ policy, isOwn }) => (isOwn ? <b>{policy}</b> : policy) },
   {
-    title: 'all tasks, at most',
+    title: 'max total cost',
     number: true,
     cell: ({ price }) => (price === undefined ? '' : <Money amount={price} />),
   },
-  { title: 'done in', number: true, cell: ({ seconds }) => inSeconds(seconds) },
+  { title: 'completion', number: true, cell: ({ seconds }) => inSeconds(seconds) },
   {
-    title: 'who gets them',
+    title: 'awarded to',
     wide: true,
     cell: ({ sites }) => sites.map(({ site: name, tasks }) => `${name} ${tasks}`).join(', '),
   },
@@ -130,7 +130,7 @@ const policyColumns: readonly Column<PolicyRow>[] = [
 
 function Policies({ round }: { round: Round }): Shown {
   const rows = policyRows(round)
-  const label = 'the same bids by other policies'
+  const label = 'the same bids under other policies'
   return rows.length === 0 ? (
     <span />
   ) : (

@@ -1,4 +1,4 @@
-// Of what a person gets mail for all jobs, and at which address.
+// The form for a user's default mail notifications and address.
 
 import { useState } from 'preact/hooks'
 import type { NoticeKind } from '../../../../protocol/rules/jobs/constraints.ts'
@@ -9,23 +9,24 @@ import type { Shown } from '../shared/html.ts'
 import { useAnswer } from '../shared/live.ts'
 import { ask, Refused } from '../shared/session.ts'
 
-const times: Readonly<Record<NoticeKind, string>> = {
+const eventLabels: Readonly<Record<NoticeKind, string>> = {
   start: 'starts',
   end: 'ends',
-  fail: 'has a task that fails',
-  stuck: 'finds no place for an hour',
+  fail: 'has a failed task',
+  stuck: 'cannot be placed for an hour',
   budget: 'has spent most of its budget',
 }
 
 export function UsualMail({ user }: { user: string }): Shown {
   const { value, error } = useAnswer<NoticesResponse>('v1/view/notices')
-  const [said, say] = useState<string | Refused>('')
+  const [outcome, setOutcome] = useState<string | Refused>('')
   if (error) return <Refusal error={error} />
   if (!value) return <p />
   if (!value.isSent) {
     return (
       <p class="note">
-        This site sends no mail. Its administrator can set <code>notify.mail</code>.
+        Mail is disabled at this site. The administrator can enable it with <code>notify.mail</code>
+        .
       </p>
     )
   }
@@ -34,17 +35,19 @@ export function UsualMail({ user }: { user: string }): Shown {
     const form = new FormData(event.target as HTMLFormElement)
     const [notify, to] = [form.getAll('notify'), (form.get('to') as string | null)?.trim()]
     ask('v1/view/notices', { body: { notify, ...(to && { notify_to: to }) } }).then(
-      () => say('Saved, for the jobs that you hand in from now on.'),
+      () => setOutcome('Saved. This applies to jobs that you submit from now on.'),
       (cause: unknown) =>
-        say(cause instanceof Refused ? cause : new Refused('away', 'The site does not answer.')),
+        setOutcome(
+          cause instanceof Refused ? cause : new Refused('away', 'The site is not responding.'),
+        ),
     )
   }
   const [domain] = value.domains
   return (
-    <form onSubmit={save} onInput={() => say('')}>
+    <form onSubmit={save} onInput={() => setOutcome('')}>
       <fieldset>
-        <legend>Tell me when a job of mine</legend>
-        {Object.entries(times).map(([kind, words]) => (
+        <legend>Notify me when one of my jobs</legend>
+        {Object.entries(eventLabels).map(([kind, label]) => (
           <label key={kind}>
             <input
               type="checkbox"
@@ -52,14 +55,14 @@ export function UsualMail({ user }: { user: string }): Shown {
               value={kind}
               defaultChecked={value.notify?.some((one) => one === kind)}
             />{' '}
-            {words}
+            {label}
           </label>
         ))}
       </fieldset>
       <p class="choices">
         {domain !== undefined && (
           <label>
-            at{' '}
+            mail address{' '}
             <Typed
               type="email"
               name="to"
@@ -71,13 +74,13 @@ export function UsualMail({ user }: { user: string }): Shown {
         )}
         <button class="plain">Save</button>
         <span class="said" role="status">
-          {typeof said === 'string' && said}
+          {typeof outcome === 'string' && outcome}
         </span>
       </p>
-      {said instanceof Refused && <Refusal error={said} />}
+      {outcome instanceof Refused && <Refusal error={outcome} />}
       <p class="hint">
-        Also of jobs from the command line, unless they say <code class="option">--notify</code>{' '}
-        themselves.
+        These defaults also apply to jobs submitted on the command line, unless{' '}
+        <code class="option">--notify</code> is given.
       </p>
     </form>
   )

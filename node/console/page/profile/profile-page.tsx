@@ -1,5 +1,5 @@
-// Who one is at the site: the browsers and other keys that speak for a person, each of which can be
-// taken back, what they get mail of, and how the page looks.
+// The Profile page: the browsers and other keys that act for a user, with buttons to revoke them,
+// and the user's mail and display preferences.
 
 import { useRef, useState } from 'preact/hooks'
 import type { AccountResponse, KeyRow } from '../../../http/api/users.ts'
@@ -13,9 +13,9 @@ import { choiceOf, choose, showColors } from '../shared/preferences.ts'
 import { ask, Refused, signerNow } from '../shared/session.ts'
 import { UsualMail } from './mail-defaults.tsx'
 
-const hows: Readonly<Record<KeyRow['how'], string>> = {
-  login: 'login of the machine',
-  ssh: 'by an SSH key',
+const keyTypes: Readonly<Record<KeyRow['how'], string>> = {
+  login: 'local login',
+  ssh: 'via an SSH key',
   bound: 'bound by the administrator',
   browser: 'browser',
 }
@@ -29,34 +29,36 @@ export function Me(): Shown {
       for (const { key } of rows) setLeft(await removeKey(key))
       setProblem(undefined)
     } catch (cause) {
-      setProblem(cause instanceof Refused ? cause : new Refused('away', 'the site does not answer'))
+      setProblem(
+        cause instanceof Refused ? cause : new Refused('away', 'the site is not responding'),
+      )
     }
   }
   if (error)
     return (
       <>
-        <h1>Me</h1>
+        <h1>Profile</h1>
         <Refusal error={error} />
       </>
     )
-  if (!value) return <h1>Me</h1>
+  if (!value) return <h1>Profile</h1>
   const own = signerNow().key.publicKey
   const isLeft = ({ key }: KeyRow): boolean => !left || left.keys.some((one) => one.key === key)
   const columns: readonly Column<KeyRow>[] = [
     { title: 'key', cell: ({ key }) => <code>{key.slice(0, 8)}</code> },
-    { title: 'what', cell: ({ how, isSsh }) => (isSsh ? 'SSH key' : hows[how]) },
+    { title: 'type', cell: ({ how, isSsh }) => (isSsh ? 'SSH key' : keyTypes[how]) },
     {
       title: 'name',
       wide: true,
       cell: ({ key, about }) =>
-        `${plain(about)}${key === own ? `${about === '' ? '' : ', '}this one` : ''}`,
+        `${plain(about)}${key === own ? `${about === '' ? '' : ', '}this browser` : ''}`,
     },
-    { title: 'since', cell: ({ sinceEpochMs }) => clockText(sinceEpochMs) },
-    { title: 'until', cell: ({ untilEpochMs: at }) => (at === undefined ? '' : clockText(at)) },
+    { title: 'created', cell: ({ sinceEpochMs }) => clockText(sinceEpochMs) },
+    { title: 'expires', cell: ({ untilEpochMs: at }) => (at === undefined ? '' : clockText(at)) },
     {
-      title: 'take back',
+      title: 'revoke',
       plain: true,
-      cell: (row) => row.key !== own && <TakeBack row={row} take={() => void take(row)} />,
+      cell: (row) => row.key !== own && <RevokeButton row={row} take={() => void take(row)} />,
     },
   ]
   const rows = value.keys
@@ -70,7 +72,7 @@ export function Me(): Shown {
       <h1>
         {plain(value.user)} <span class="note">at {value.site}</span>
       </h1>
-      <p>Each of these keys controls your jobs.</p>
+      <p>Each of these keys can control your jobs.</p>
       <Table label="your keys" columns={columns} rows={rows} keyOf={({ key }: KeyRow) => key} />
       {others.length > 1 && (
         <p class="more">
@@ -82,49 +84,55 @@ export function Me(): Shown {
       {problem && <Refusal error={problem} />}
       <h2>Mail</h2>
       <UsualMail user={value.user} />
-      <h2>Colours</h2>
+      <h2>Theme</h2>
       <Colors />
       <h2>Keyboard</h2>
       <SingleKeys />
       <div class="foot">
-        <Command words="gridnode account keys" />
+        <Command line="gridnode account keys" />
       </div>
     </>
   )
 }
 
-/** A key that was revoked is never good again. */
-function TakeBack({ row: { key, how, about }, take }: { row: KeyRow; take: () => void }): Shown {
+/** Asks for confirmation, because a revoked key can never be used again. */
+function RevokeButton({
+  row: { key, how, about },
+  take,
+}: {
+  row: KeyRow
+  take: () => void
+}): Shown {
   const dialog = useRef<HTMLDialogElement>(null)
-  const verb = how === 'browser' ? 'Log out' : 'Revoke'
+  const action = how === 'browser' ? 'Log out' : 'Revoke'
   const what = plain(about) || key.slice(0, 8)
   return (
     <>
       <button
         type="button"
         class="link"
-        aria-label={`${verb} ${what}`}
+        aria-label={`${action} ${what}`}
         onClick={() => dialog.current!.showModal()}
       >
-        {verb.toLowerCase()}
+        {action.toLowerCase()}
       </button>
-      <dialog ref={dialog} aria-label={verb}>
+      <dialog ref={dialog} aria-label={action}>
         <form method="dialog" onSubmit={take}>
           <h2>
-            {verb} {what}?
+            {action} {what}?
           </h2>
           <p>
             {how === 'browser'
-              ? 'gridnode open lets it in again.'
-              : 'The site never takes this key again.'}{' '}
-            Jobs go on.
+              ? 'Run gridnode open to log it in again.'
+              : 'The site will never accept this key again.'}{' '}
+            Jobs keep running.
           </p>
           <p class="choices">
             <button class="plain strong">
-              {verb} {what}
+              {action} {what}
             </button>{' '}
             <button type="button" class="plain" onClick={() => dialog.current!.close()}>
-              Leave it
+              Close
             </button>
           </p>
         </form>
@@ -137,10 +145,10 @@ function Colors(): Shown {
   const [now, setNow] = useState(choiceOf('colours'))
   return (
     <fieldset>
-      <legend class="unseen">colours</legend>
+      <legend class="unseen">theme</legend>
       {(
         [
-          ['', 'as the system'],
+          ['', 'system default'],
           ['light', 'light'],
           ['dark', 'dark'],
         ] as const
@@ -171,7 +179,7 @@ function SingleKeys(): Shown {
         defaultChecked={hasKeys()}
         onChange={(event: Event) => turnKeys((event.target as HTMLInputElement).checked)}
       />{' '}
-      single keys, such as / for the search
+      enable single-key shortcuts, such as / to search
     </label>
   )
 }

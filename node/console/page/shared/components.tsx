@@ -1,5 +1,4 @@
-// What several pages show in the same way: states, moments, tables, refusals, the command that does
-// the same.
+// Components shared by several pages: states, times, tables, errors and the equivalent command.
 
 import type { InputHTMLAttributes } from 'preact'
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
@@ -9,25 +8,25 @@ import type { Inside, Shown } from './html.ts'
 import { isExact } from './preferences.ts'
 import type { Refused } from './session.ts'
 
-export function StateMark({ state, words }: { state: State; words?: string }): Shown {
+export function StateMark({ state, label }: { state: State; label?: string }): Shown {
   return (
     <span class={`state ${state}`}>
       <span class="sign" aria-hidden="true">
         {signs[state]}
       </span>{' '}
-      {words ?? state}
+      {label ?? state}
     </span>
   )
 }
 
-/** What an open job does, or how it has ended: a sign, and words that say it once. */
+/** Shows a job's state as a symbol and a description, without repeating the state. */
 export function JobState({ job }: { job: JobSummary }): Shown {
   const { state, wait, isOthers } = job
   if (state === 'done' || state === 'cancelled') return <StateMark state={state} />
   if (state === 'failed' || state === 'expired') {
     return (
       <>
-        <StateMark state={state} words={`${state}:`} /> <span class="note">{noteText(job)}</span>
+        <StateMark state={state} label={`${state}:`} /> <span class="note">{noteText(job)}</span>
       </>
     )
   }
@@ -40,18 +39,21 @@ export function JobState({ job }: { job: JobSummary }): Shown {
         <span class="unseen">{state}: </span>
       </span>
       {state === 'held' && wait?.reason === 'held' && !isOthers
-        ? 'held: you may release it'
+        ? 'held: release it to continue'
         : noteText(job)}
     </>
   )
 }
 
-/** Of microcredits, to the hundredth of a credit; exactly for those who point at it or ask. */
+/**
+ * Shows microcredits rounded to 0.01 credits. The tooltip and the exact values setting show the
+ * full amount.
+ */
 export function Money({ amount }: { amount: string }): Shown {
   return <span title={`${credits(amount)} cr`}>{hundredths(amount)}</span>
 }
 
-/** `12m`, with the whole date for those who point at it or ask. */
+/** Shows an age, such as `12m`. The tooltip and the exact values setting show the full date. */
 export function Ago({ at, until }: { at: number; until?: number | undefined }): Shown {
   const date = isExact() && ` (${until === undefined ? '' : 'from '}${wholeDate(at)})`
   return (
@@ -62,23 +64,23 @@ export function Ago({ at, until }: { at: number; until?: number | undefined }): 
   )
 }
 
-/** An option is not broken at its hyphens. */
-const wholeOptions = (words: string): readonly Inside[] =>
-  words
+/** Prevents line breaks at the hyphens of an option. */
+const unbrokenOptions = (line: string): readonly Inside[] =>
+  line
     .split(/(?<= )(--[a-z][a-z-]{0,20})(?= |$)/)
     .map((part, at) => (at % 2 === 0 ? part : <span class="option">{part}</span>))
 
-export function Command({ words }: { words: string }): Shown {
+export function Command({ line }: { line: string }): Shown {
   const [copied, setCopied] = useState(false)
   const copy = (): void => {
-    void navigator.clipboard?.writeText(words).then(
+    void navigator.clipboard?.writeText(line).then(
       () => setCopied(true),
       () => {},
     )
   }
   return (
     <button type="button" class="command" onClick={copy} title="copy">
-      <code>{wholeOptions(words)}</code>
+      <code>{unbrokenOptions(line)}</code>
       <span class="copied" role="status">
         {copied ? 'copied' : ''}
       </span>
@@ -86,7 +88,10 @@ export function Command({ words }: { words: string }): Shown {
   )
 }
 
-/** An input whose text counts once one has finished: until then it stays while the page changes. */
+/**
+ * An input that commits its value on change, so that a re-render does not overwrite what is being
+ * typed.
+ */
 export function Typed({
   value,
   ...others
@@ -100,16 +105,16 @@ export function Typed({
 
 const readOutMs = 5_000
 
-/** Tells a change to those who hear the page. What follows soon waits: nobody is drowned in it. */
+/** Announces changes to screen readers, throttled so that rapid changes do not flood the user. */
 export function ReadOut({ text }: { text: string }): Shown {
-  const [said, say] = useState('')
+  const [announced, announce] = useState('')
   const last = useRef({ text, atMs: -Infinity })
   useEffect(() => {
     if (text === last.current.text) return undefined
     const timer = setTimeout(
       () => {
         last.current = { text, atMs: performance.now() }
-        say(text)
+        announce(text)
       },
       last.current.atMs + readOutMs - performance.now(),
     )
@@ -117,7 +122,7 @@ export function ReadOut({ text }: { text: string }): Shown {
   }, [text])
   return (
     <span class="unseen" role="status">
-      {said}
+      {announced}
     </span>
   )
 }
@@ -133,24 +138,24 @@ export function Refusal({ error }: { error: Refused }): Shown {
 export interface Column<Row> {
   readonly title: string
   readonly number?: boolean
-  /** Takes what room there is. */
+  /** The column takes the remaining width. */
   readonly wide?: boolean
-  /** Its title is only read out. */
+  /** The title is visible only to screen readers. */
   readonly plain?: boolean
-  /** By what the table is sorted when one asks for this column. */
+  /** Sort key of the column. */
   readonly sort?: string
-  /** The largest then comes first. */
+  /** The column sorts in descending order by default. */
   readonly isDescending?: boolean
   cell(row: Row): Inside
 }
 
-/** How a table is sorted, such as `cost`, or `-cost` for the other way round. */
+/** The sort order of a table, such as `cost`, or `-cost` for the reverse. */
 export interface Order {
   readonly by: string
   linkTo(by: string): string
 }
 
-/** On a narrow screen each row is a card, whose lines have the titles of the columns. */
+/** Renders a table. On a narrow screen each row becomes a card labeled with the column titles. */
 export function Table<Row>({
   label,
   columns,

@@ -1,11 +1,11 @@
-// How the page words numbers, times and states: as the command line does, by the reader's clock.
+// Formats numbers, times and states as the command line does, in the browser's time zone.
 
 import { decimalCredits, formatCredits, formatDuration } from '../../../../protocol/base/units.ts'
 import type { JobStateName, JobSummary, TaskRow } from '../../../http/api/jobs.ts'
 
 export type State = JobStateName | TaskRow['state']
 
-/** A state never shows by its colour alone. */
+/** State symbols, so that no state is indicated by color alone. */
 export const signs: Readonly<Record<State, string>> = {
   waiting: '…',
   held: '‖',
@@ -23,7 +23,7 @@ export const signs: Readonly<Record<State, string>> = {
 
 let isExact = false
 
-/** From now on sums are not rounded and times have their dates, or the other way round. */
+/** Enables or disables exact values: unrounded amounts and full timestamps. */
 export function wordExactly(isOn: boolean): void {
   isExact = isOn
 }
@@ -32,7 +32,10 @@ export function credits(amount: string): string {
   return formatCredits(BigInt(amount)).replace(' cr', '')
 }
 
-/** `0.24` of 244,666 microcredits: under one another, sums are compared and not read. */
+/**
+ * Formats microcredits with two decimals, such as `0.24` for 244,666, so that columns are easy to
+ * compare.
+ */
 export function hundredths(amount: string): string {
   if (isExact) return millionths(amount)
   const rounded = (BigInt(amount) + 5_000n) / 10_000n
@@ -40,12 +43,15 @@ export function hundredths(amount: string): string {
   return `${grouped(Number(rounded / 100n))}.${String(rounded % 100n).padStart(2, '0')}`
 }
 
-/** `1,204.244666`: all that the ledger has, and the point under the point. */
+/**
+ * Formats microcredits at the ledger's full precision, such as `1,204.244666`, so that decimal
+ * points align.
+ */
 export function millionths(amount: string): string {
   return decimalCredits(BigInt(amount)).replace(/\d+/, (whole) => grouped(Number(whole)))
 }
 
-/** `20` of 19.7 credits, `0.023` of 0.0234: of what nobody knows better. */
+/** Formats an estimate with two significant digits: `20` for 19.7 credits, `0.023` for 0.0234. */
 export function roughly(amount: string): string {
   const rounded = Number((Number(amount) / 1e6).toPrecision(2))
   return rounded >= 1_000 ? grouped(rounded) : String(rounded)
@@ -55,20 +61,20 @@ export function plural(count: number, one: string, many = `${one}s`): string {
   return `${grouped(count)} ${count === 1 ? one : many}`
 }
 
-/** `61,204` */
+/** Formats a count with thousands separators, such as `61,204`. */
 export function grouped(count: number): string {
   return String(count).replace(/\B(?=(\d{3})+$)/g, ',')
 }
 
 export function age(sinceEpochMs: number, untilEpochMs = Date.now()): string {
   const seconds = Math.max(0, Math.floor((untilEpochMs - sinceEpochMs) / 1_000))
-  // Minutes do not jump while one reads.
+  // Rounds down to minutes so that the display does not change every second.
   return formatDuration(seconds < 60 ? seconds : seconds - (seconds % 60))
 }
 
 const two = (value: number): string => String(value).padStart(2, '0')
 
-/** `2026-11-20 11:51:43`, by the reader's clock. */
+/** Formats a timestamp in local time, such as `2026-11-20 11:51:43`. */
 export function wholeDate(epochMs: number): string {
   const at = new Date(epochMs)
   return (
@@ -77,7 +83,7 @@ export function wholeDate(epochMs: number): string {
   )
 }
 
-/** `11:51` of today, else with the date. */
+/** Formats a time as `11:51` if it is today, and otherwise with its date. */
 export function clockText(epochMs: number): string {
   const text = wholeDate(epochMs)
   if (isExact) return text
@@ -86,14 +92,14 @@ export function clockText(epochMs: number): string {
     : text.slice(0, 16)
 }
 
-/** A sentence of the node names moments in UTC; people read them by their own clock. */
+/** Converts the UTC timestamps in a message from the daemon to local time. */
 export function sentence(text: string): string {
   return plain(text).replace(/\b\d{4}-\d{2}-\d{2} \d{2}:\d{2}:\d{2}Z/g, (time) =>
     clockText(Date.parse(time.replace(' ', 'T'))),
   )
 }
 
-/** A job's note, in which the job's counts of tasks have their digits grouped. */
+/** Formats a job's note, adding thousands separators to its task counts. */
 export function noteText({ note, tasks }: Pick<JobSummary, 'note' | 'tasks'>): string {
   const counts = new Set(Object.values(tasks).map(String))
   return sentence(
@@ -103,12 +109,13 @@ export function noteText({ note, tasks }: Pick<JobSummary, 'note' | 'tasks'>): s
   )
 }
 
-const steering = /[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u200e\u200f\u202a-\u202e\u2066-\u2069]/g
+const controlCharacters =
+  /[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u200e\u200f\u202a-\u202e\u2066-\u2069]/g
 
-/** Marks that would steer a terminal or turn the direction of a line are shown, not obeyed. */
+/** Makes terminal control characters and bidirectional marks visible and harmless. */
 export function plain(text: string): string {
   return text.replace(
-    steering,
+    controlCharacters,
     (mark) => `‹${mark.charCodeAt(0).toString(16).toUpperCase().padStart(4, '0')}›`,
   )
 }

@@ -1,5 +1,5 @@
-// Goes to a page, a job or a site by its name: what `/` opens where a page has no search of its
-// own.
+// A dialog that navigates to a page, job or site by name. `/` opens it on pages without a search
+// field.
 
 import { useEffect, useRef } from 'preact/hooks'
 import type { Shown } from './html.ts'
@@ -10,7 +10,7 @@ export function GoTo({
   pages,
   close,
 }: {
-  /** By the first word of their addresses. */
+  /** First route segment of each page. */
   pages: readonly string[]
   close: () => void
 }): Shown {
@@ -27,13 +27,12 @@ export function GoTo({
     <dialog ref={dialog} aria-label="go to" onClose={close}>
       <form method="dialog" onSubmit={go}>
         <label>
-          go to{' '}
-          <input type="search" name="where" maxLength={100} placeholder="a job, a site or a page" />
+          go to <input type="search" name="where" maxLength={100} placeholder="job, site or page" />
         </label>
         <p class="choices">
           <button class="plain strong">Go</button>{' '}
           <button type="button" class="plain" onClick={() => dialog.current!.close()}>
-            Stay here
+            Close
           </button>
         </p>
       </form>

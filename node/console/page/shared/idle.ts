@@ -1,10 +1,10 @@
-// How long ago a person last did something in this page. The page asks the node for news by itself,
-// and an administrator who has gone away is logged out all the same.
+// Tracks the time since the user's last input. The page polls the daemon on its own, and that must
+// not keep an idle administrator logged in.
 
 let usedMs = performance.now()
 
-for (const act of ['pointerdown', 'keydown', 'wheel']) {
-  addEventListener(act, () => (usedMs = performance.now()), { capture: true, passive: true })
+for (const eventName of ['pointerdown', 'keydown', 'wheel']) {
+  addEventListener(eventName, () => (usedMs = performance.now()), { capture: true, passive: true })
 }
 
 export function idleSeconds(): number {

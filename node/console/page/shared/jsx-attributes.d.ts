@@ -4,7 +4,7 @@ import 'preact'
 
 declare module 'preact' {
   interface HTMLAttributes<RefType extends EventTarget = EventTarget> {
-    /** Makes a file input select a directory. */
+    /** Selects a directory instead of files. */
     webkitdirectory?: RefType extends HTMLInputElement ? boolean : never
   }
 }

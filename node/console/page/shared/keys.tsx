@@ -1,4 +1,4 @@
-// Single keys, for those who like them: nothing needs them, and they can be switched off.
+// Optional single-key shortcuts. No feature depends on them, and they can be disabled.
 
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { Shown } from './html.ts'
@@ -13,36 +13,36 @@ export function turnKeys(isOn: boolean): void {
   choose(setting, isOn ? '' : 'off')
 }
 
-const known = [
+const shortcuts = [
   ['/', 'search, or go to a job, site or page'],
   ['j k', 'next and previous row'],
   ['g j', 'jobs'],
   ['g s', 'sites'],
-  ['x', 'whole dates and exact sums, on and off'],
+  ['x', 'toggle exact values'],
   ['?', 'this list'],
 ] as const
 
 /**
- * @param search what `/` does
- * @param redraw shows the page anew
+ * @param search handles the `/` key
+ * @param redraw renders the page again
  */
 export function Keys({ search, redraw }: { search: () => void; redraw: () => void }): Shown {
   const [isOn, setOn] = useState(hasKeys)
-  const turnExact = (): void => {
+  const toggleExact = (): void => {
     choose('exact', isExact() ? '' : 'on')
     redraw()
   }
   const dialog = useRef<HTMLDialogElement>(null)
   useEffect(() => {
-    let goneEpochMs = 0
+    let prefixEpochMs = 0
     const press = (event: KeyboardEvent): void => {
       const isTyping = (event.target as Element).matches('input, textarea, select, dialog *')
       if (!hasKeys() || isTyping || event.ctrlKey || event.metaKey || event.altKey) return
-      const isGo = Date.now() - goneEpochMs < goMs
-      goneEpochMs = event.key === 'g' ? Date.now() : 0
+      const isGo = Date.now() - prefixEpochMs < goMs
+      prefixEpochMs = event.key === 'g' ? Date.now() : 0
       if (event.key === '?') dialog.current?.showModal()
       else if (event.key === '/') search()
-      else if (event.key === 'x') turnExact()
+      else if (event.key === 'x') toggleExact()
       else if (isGo && event.key === 'j') location.hash = '#/jobs'
       else if (isGo && event.key === 's') location.hash = '#/sites'
       else if (event.key === 'j' || event.key === 'k') step(event.key === 'j' ? 1 : -1)
@@ -52,7 +52,7 @@ export function Keys({ search, redraw }: { search: () => void; redraw: () => voi
     addEventListener('keydown', press)
     return () => removeEventListener('keydown', press)
   }, [])
-  const turn = (event: Event): void => {
+  const toggle = (event: Event): void => {
     const { checked } = event.target as HTMLInputElement
     turnKeys(checked)
     setOn(checked)
@@ -61,16 +61,15 @@ export function Keys({ search, redraw }: { search: () => void; redraw: () => voi
     <>
       <footer>
         <label>
-          <input type="checkbox" checked={isExact()} onChange={turnExact} /> whole dates and exact
-          sums
+          <input type="checkbox" checked={isExact()} onChange={toggleExact} /> exact values
         </label>{' '}
         <button type="button" class="link" onClick={() => dialog.current?.showModal()}>
-          keyboard
+          keyboard shortcuts
         </button>
       </footer>
-      <dialog ref={dialog} aria-label="keys">
+      <dialog ref={dialog} aria-label="keyboard shortcuts">
         <dl>
-          {known.map(([key, what]) => (
+          {shortcuts.map(([key, what]) => (
             <div>
               <dt>
                 <kbd>{key}</kbd>
@@ -80,7 +79,7 @@ export function Keys({ search, redraw }: { search: () => void; redraw: () => voi
           ))}
         </dl>
         <label>
-          <input type="checkbox" checked={isOn} onChange={turn} /> use single keys
+          <input type="checkbox" checked={isOn} onChange={toggle} /> enable single-key shortcuts
         </label>
         <form method="dialog">
           <button class="plain">Close</button>
@@ -90,7 +89,7 @@ export function Keys({ search, redraw }: { search: () => void; redraw: () => voi
   )
 }
 
-/** From row to row, by the first link or button of each. */
+/** Moves the focus to the first link or button of the next or previous row. */
 function step(by: 1 | -1): void {
   const rows = [...document.querySelectorAll<HTMLElement>('tbody tr')]
   const at = rows.findIndex((row) => row.contains(document.activeElement))

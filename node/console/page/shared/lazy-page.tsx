@@ -1,10 +1,13 @@
-// Pages that are loaded when they are first opened, so that the first page is small.
+// Loads pages on first use, to keep the initial download small.
 
 import { h, type FunctionComponent } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import type { Shown } from './html.ts'
 
-/** Gives a component that is used like the one of that name in the file which `load` imports. */
+/**
+ * Returns a component that lazily loads and renders the export `name` of the module that `load`
+ * imports.
+ */
 export function later<File extends object, Name extends keyof File>(
   name: Name,
   load: () => Promise<File>,
@@ -25,8 +28,7 @@ export function later<File extends object, Name extends keyof File>(
     if (page) return h(page as FunctionComponent, props)
     return state === 'gone' ? (
       <p class="refusal" role="alert">
-        This part of the page did not come. The site may have another version now: load the page
-        again.
+        This part of the page failed to load. The site may have been upgraded; reload the page.
       </p>
     ) : (
       <span />

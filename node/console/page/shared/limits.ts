@@ -1,16 +1,16 @@
-// How much of a limit of credit is used.
+// Computes how much of a credit limit is used.
 
 import type { LedgerSummary } from '../../../http/api/ledger.ts'
 
 type Pair = LedgerSummary['pairs'][number]
 
-/** What is owed or held of a limit. */
+/** The amount owed or reserved, and the limit. */
 export interface Used {
   readonly used: bigint
   readonly limit: bigint
 }
 
-/** A creditor holds for what may be claimed, so its holds count against what the other may owe. */
+/** The creditor's credit holds cover future claims, so they count against the debtor's limit. */
 const usedOf = (owed: bigint, held: string, limit: string): Used => {
   const sum = owed + BigInt(held)
   return { used: sum > 0n ? sum : 0n, limit: BigInt(limit) }
@@ -21,7 +21,7 @@ export const usedOfOurs = ({ balance, heldByThem, weOweLimit }: Pair): Used =>
 export const usedOfTheirs = ({ balance, heldByUs, theyOweLimit }: Pair): Used =>
   usedOf(BigInt(balance), heldByUs, theyOweLimit)
 
-/** `91 %`; of little `<1 %`. */
+/** Formats the used share, such as `91 %` or `<1 %`. */
 export function percentText({ used, limit }: Used): string {
   const percent = (used * 100n) / limit
   return `${percent === 0n && used > 0n ? '<1' : percent} %`

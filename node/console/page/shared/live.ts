@@ -1,9 +1,9 @@
-// Keeps what a page shows as it is at the node: one question waits there for changes, and each
-// answer that is shown is then asked for again. One page of a browser asks and tells the others,
-// because browsers open six connections to an address for all their windows.
+// Keeps the displayed data current: one long poll waits for changes, and the displayed responses
+// are then requested again. One tab polls and notifies the others, because browsers allow only six
+// connections per host across all tabs.
 //
-// Invariants: a hidden page asks nothing. An answer that is there stays until the next one has
-// come, so nothing jumps or blinks. After an error the waits grow up to half a minute.
+// Invariants: a hidden page sends no requests. A response stays visible until the next one arrives,
+// so the page does not flicker. After an error, the retry delay grows to 30 seconds.
 
 import { useEffect, useLayoutEffect, useState } from 'preact/hooks'
 import type { ChangedJobs, ChangesResponse, SessionResponse } from '../../../http/api/console.ts'
@@ -11,12 +11,15 @@ import { withQuery } from './route.ts'
 import { ask, Refused } from './session.ts'
 import { ageMaxMs, restMs, whileSeen } from './while-visible.ts'
 
-export interface Answered<Answer> {
-  readonly value?: Answer
+export interface Answered<Body> {
+  readonly value?: Body
   readonly error?: Refused
 }
 
-/** Told of the jobs that have changed; undefined: any may have. `isNow`: a person waits for it. */
+/**
+ * Listeners receive the changed jobs, or undefined if any may have changed. `isNow` means that a
+ * user is waiting.
+ */
 const listeners = new Set<(jobs?: ChangedJobs, isNow?: true) => void>()
 const lossListeners = new Set<() => void>()
 let lostSinceEpochMs = 0
@@ -24,82 +27,82 @@ let lostSinceEpochMs = 0
 const retryMs = [1_000, 2_000, 5_000, 15_000, 30_000]
 const waitSeconds = 25
 
-/** Of the pages of this site in this browser, and not of another site behind the same server. */
-const room = `gridnode ${new URL('.', location.href).pathname}`
-const others = new BroadcastChannel(room)
+/** Lock and channel name. It includes the path, to separate sites behind the same web server. */
+const channelName = `gridnode ${new URL('.', location.href).pathname}`
+const channel = new BroadcastChannel(channelName)
 
-/** What the page that asks tells the others. */
-interface News {
+/** The message that the polling tab broadcasts to the others. */
+interface Update {
   readonly at: string
-  /** What has changed after `since`. */
+  /** `jobs` lists the changes after this position. */
   readonly since: string
   readonly jobs?: ChangedJobs | undefined
-  /** 0: the node answers. */
+  /** 0 while the daemon is reachable. */
   readonly lostSinceEpochMs: number
 }
-let latest: News = { at: '', since: '', lostSinceEpochMs: 0 }
-/** What the answers in this page are from. */
+let latest: Update = { at: '', since: '', lostSinceEpochMs: 0 }
+/** The change position that this page's responses reflect. */
 let shownAt = ''
 
 /** @throws Refused when this browser is logged out */
 export async function watchChanges({ at = '' }: SessionResponse): Promise<never> {
-  // Another page may have told more by now.
+  // Another tab may already have broadcast a later position.
   if (latest.at === '') [latest, shownAt] = [{ ...latest, at }, at]
-  others.addEventListener('message', ({ data }) => hear(data as News))
-  document.addEventListener('visibilitychange', () => hear(latest))
+  channel.addEventListener('message', ({ data }) => receive(data as Update))
+  document.addEventListener('visibilitychange', () => receive(latest))
   return whileSeen(document, (signal) =>
-    navigator.locks.request(room, { signal }, () => askForChanges(signal)),
+    navigator.locks.request(channelName, { signal }, () => pollChanges(signal)),
   )
 }
 
-async function askForChanges(signal: AbortSignal): Promise<never> {
-  const tell = (news: News): void => {
-    others.postMessage(news)
-    hear(news)
+async function pollChanges(signal: AbortSignal): Promise<never> {
+  const notify = (update: Update): void => {
+    channel.postMessage(update)
+    receive(update)
   }
   let failures = 0
   for (;;) {
     try {
       const wait = latest.at === '' ? '' : waitSeconds
-      const question = { wait, since: latest.at, pages: await pagesSeen() }
-      const askedMs = performance.now()
-      const { at, jobs } = await ask<ChangesResponse>(withQuery('v1/view/changes', question), {
+      const params = { wait, since: latest.at, pages: await visiblePageCount() }
+      const requestedMs = performance.now()
+      const { at, jobs } = await ask<ChangesResponse>(withQuery('v1/view/changes', params), {
         signal,
       })
-      tell({ at, since: latest.at, jobs, lostSinceEpochMs: 0 })
+      notify({ at, since: latest.at, jobs, lostSinceEpochMs: 0 })
       failures = 0
-      await sleep(restMs(performance.now() - askedMs), signal)
+      await sleep(restMs(performance.now() - requestedMs), signal)
     } catch (error) {
       if (signal.aborted || (error instanceof Refused && error.code === 'no_login')) throw error
-      tell({ ...latest, lostSinceEpochMs: latest.lostSinceEpochMs || Date.now() })
+      notify({ ...latest, lostSinceEpochMs: latest.lostSinceEpochMs || Date.now() })
       await sleep(retryMs[Math.min(failures++, retryMs.length - 1)]!, signal)
     }
   }
 }
 
-/** Each that is seen has the lock, or waits for it. */
-async function pagesSeen(): Promise<number> {
+/** Counts the visible tabs. Each one holds the lock or waits for it. */
+async function visiblePageCount(): Promise<number> {
   const { held = [], pending = [] } = await navigator.locks.query()
-  return [...held, ...pending].filter(({ name }) => name === room).length
+  return [...held, ...pending].filter(({ name }) => name === channelName).length
 }
 
-function hear(news: News): void {
-  latest = news
-  setLoss(news.lostSinceEpochMs)
-  if (news.lostSinceEpochMs > 0) {
-    // An answer may have been asked for in vain.
+function receive(update: Update): void {
+  latest = update
+  setDisconnectedSince(update.lostSinceEpochMs)
+  if (update.lostSinceEpochMs > 0) {
+    // A request may have failed, so everything is reloaded on reconnection.
     shownAt = ''
-  } else if (document.visibilityState === 'visible' && news.at !== shownAt) {
-    // A page that was hidden has missed some.
-    const jobs = news.since === shownAt ? news.jobs : undefined
-    shownAt = news.at
-    for (const tell of listeners) tell(jobs)
+  } else if (document.visibilityState === 'visible' && update.at !== shownAt) {
+    // A page that was hidden has missed changes.
+    const jobs = update.since === shownAt ? update.jobs : undefined
+    shownAt = update.at
+    for (const notify of listeners) notify(jobs)
   }
 }
 
-/** After something was done here that changes what the page shows. */
+/** Refreshes all displayed data immediately, after an action that changes it. */
 export function lookAgain(): void {
-  for (const tell of listeners) tell(undefined, true)
+  for (const notify of listeners) notify(undefined, true)
 }
 
 function sleep(milliseconds: number, signal: AbortSignal): Promise<void> {
@@ -117,87 +120,90 @@ function sleep(milliseconds: number, signal: AbortSignal): Promise<void> {
   })
 }
 
-function setLoss(sinceEpochMs: number): void {
+function setDisconnectedSince(sinceEpochMs: number): void {
   if (lostSinceEpochMs === sinceEpochMs) return
   lostSinceEpochMs = sinceEpochMs
-  for (const tell of lossListeners) tell()
+  for (const notify of lossListeners) notify()
 }
 
-/** Tells a page that is seen when jobs have changed; gives what ends that. */
-export function onNews(tell: (jobs?: ChangedJobs) => void): () => void {
-  listeners.add(tell)
-  return () => void listeners.delete(tell)
+/** Subscribes to job changes while the page is visible. Returns a function that unsubscribes. */
+export function onNews(notify: (jobs?: ChangedJobs) => void): () => void {
+  listeners.add(notify)
+  return () => void listeners.delete(notify)
 }
 
-/** Since when the node does not answer; 0: it does. */
+/** Returns the time since which the daemon has been unreachable, or 0 if it is reachable. */
 export function useLoss(): number {
   const [since, setSince] = useState(lostSinceEpochMs)
   useEffect(() => {
-    const tell = (): void => setSince(lostSinceEpochMs)
-    lossListeners.add(tell)
-    return () => void lossListeners.delete(tell)
+    const notify = (): void => setSince(lostSinceEpochMs)
+    lossListeners.add(notify)
+    return () => void lossListeners.delete(notify)
   }, [])
   return since
 }
 
 /**
- * @param everyMs also asks so often, for what no job changes; from a minute on, not more often
- * @param more what else is asked by then, behind the path
+ * Requests `path` and keeps the response current.
+ *
+ * @param everyMs polling interval for data that does not depend on jobs; from one minute up, it is
+ * also the minimum interval
+ * @param more returns extra query parameters to append at request time
  */
-export function useAnswer<Answer>(
+export function useAnswer<Body>(
   path: string,
   everyMs = 0,
   more = (): string => '',
-): Answered<Answer> {
-  const [answered, setAnswered] = useState<Answered<Answer> & { readonly path: string }>({ path })
-  // Before the page is painted, so that the site answers meanwhile.
+): Answered<Body> {
+  const [state, setState] = useState<Answered<Body> & { readonly path: string }>({ path })
+  // Sends the request before the page is painted, so that both overlap.
   useLayoutEffect(() => {
     const stop = new AbortController()
-    let [isAsking, isStale, answeredMs] = [false, false, -Infinity]
-    const look = async (): Promise<void> => {
+    let [isLoading, isStale, respondedMs] = [false, false, -Infinity]
+    const load = async (): Promise<void> => {
       isStale = true
-      if (isAsking) return
-      isAsking = true
+      if (isLoading) return
+      isLoading = true
       while (isStale && !stop.signal.aborted) {
         isStale = false
         try {
-          const value = await ask<Answer>(`${path}${more()}`, { signal: stop.signal })
-          answeredMs = performance.now()
-          if (!stop.signal.aborted) setAnswered({ path, value })
+          const value = await ask<Body>(`${path}${more()}`, { signal: stop.signal })
+          respondedMs = performance.now()
+          if (!stop.signal.aborted) setState({ path, value })
         } catch (error) {
-          // A node that does not answer is told of in one place, and what was shown stays.
-          if (error instanceof Refused && !stop.signal.aborted) setAnswered({ path, error })
+          // Connection loss is reported in one banner, and the displayed data stays.
+          if (error instanceof Refused && !stop.signal.aborted) setState({ path, error })
         }
       }
-      isAsking = false
+      isLoading = false
     }
     let later: ReturnType<typeof setTimeout> | undefined
     let dueMs = Infinity
-    const tell = (): void => {
+    const notify = (): void => {
       clearTimeout(later)
       dueMs = Infinity
-      void look()
+      void load()
     }
-    const tellIfSeen = (): void => {
-      if (document.visibilityState === 'visible') tell()
-      // It asks once it is seen.
+    const notifyIfVisible = (): void => {
+      if (document.visibilityState === 'visible') notify()
+      // The page reloads its data when it becomes visible.
       else shownAt = ''
     }
     const follow = (jobs?: ChangedJobs, isNow?: true): void => {
       clearTimeout(later)
-      dueMs = Math.min(dueMs, answeredMs + ageMaxMs(path, jobs, everyMs))
+      dueMs = Math.min(dueMs, respondedMs + ageMaxMs(path, jobs, everyMs))
       const inMs = dueMs - performance.now()
-      if (isNow || inMs <= 0) tell()
-      else later = setTimeout(tellIfSeen, inMs)
+      if (isNow || inMs <= 0) notify()
+      else later = setTimeout(notifyIfVisible, inMs)
     }
     listeners.add(follow)
     const timer =
       everyMs > 0
         ? setInterval(() => {
-            if (document.visibilityState === 'visible') tell()
+            if (document.visibilityState === 'visible') notify()
           }, everyMs)
         : undefined
-    tell()
+    notify()
     return () => {
       stop.abort()
       listeners.delete(follow)
@@ -205,5 +211,5 @@ export function useAnswer<Answer>(
       clearTimeout(later)
     }
   }, [path, everyMs])
-  return answered.path === path ? answered : {}
+  return state.path === path ? state : {}
 }

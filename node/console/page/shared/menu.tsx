@@ -1,19 +1,18 @@
-// The menu of pages: a line at the top. On a phone it is at the bottom, where a thumb reaches it,
-// and has room for few: the others are behind *More*. The style sheet alone decides which of the
-// two.
+// The navigation menu: a bar at the top, or on a phone a bar at the bottom with the remaining links
+// under *More*. The style sheet alone selects the layout.
 
 import { useEffect, useRef } from 'preact/hooks'
 import type { Shown } from './html.ts'
 
 export interface PageLink {
-  /** The first word of its address. */
+  /** First route segment. */
   readonly to: string
   readonly title: string
-  /** Another page leads there: only *More* has it, too. */
+  /** The page is reached from another page, and is listed only under *More*. */
   readonly isLinked: boolean
 }
 
-const alwaysSeen = 3
+const alwaysVisible = 3
 
 export function Menu({
   links,
@@ -39,10 +38,10 @@ export function Menu({
     </a>
   )
   const nav = useRef<HTMLElement>(null)
-  useEffect(() => keepFocusSeen(nav.current!), [])
+  useEffect(() => keepFocusVisible(nav.current!), [])
   return (
     <nav aria-label="pages" ref={nav}>
-      {ordered.slice(0, alwaysSeen).map(shown)}
+      {ordered.slice(0, alwaysVisible).map(shown)}
       <button type="button" popovertarget="more">
         More
       </button>
@@ -51,14 +50,16 @@ export function Menu({
         popover="auto"
         onClick={(event: Event) => (event.currentTarget as HTMLElement).hidePopover()}
       >
-        {ordered.slice(alwaysSeen).map(shown)}
+        {ordered.slice(alwaysVisible).map(shown)}
       </div>
     </nav>
   )
 }
 
-/** News above what has the focus would push it under a menu at the bottom. */
-function keepFocusSeen(menu: HTMLElement): () => void {
+/**
+ * Keeps the focused element visible when new content above it would push it under the bottom menu.
+ */
+function keepFocusVisible(menu: HTMLElement): () => void {
   let height = document.body.offsetHeight
   const observer = new ResizeObserver(() => {
     const grown = document.body.offsetHeight - height
@@ -67,11 +68,11 @@ function keepFocusSeen(menu: HTMLElement): () => void {
     const edge = top > innerHeight / 2 ? top : innerHeight
     const focused = document.activeElement
     const bottom = focused?.getBoundingClientRect().bottom ?? 0
-    // Whoever has scrolled away from it stays where they are.
+    // Does not scroll if the user has already scrolled away from the element.
     const isPushed = bottom > edge && bottom - grown <= edge
     if (isPushed && focused !== document.body) focused!.scrollIntoView({ block: 'nearest' })
   })
-  // Growth counts from the moment of focus. The observer alone misses changes within a frame.
+  // Measures growth from the time of focus. The observer alone misses changes within a frame.
   const noteHeight = (): void => {
     height = document.body.offsetHeight
   }

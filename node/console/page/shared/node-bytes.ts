@@ -1,4 +1,5 @@
-// What protocol/ uses of Node's `Buffer`, for the browser. Whoever imports node-crypto.ts has it.
+// A browser shim for the parts of Node.js's `Buffer` that protocol/ uses. Importing node-crypto.ts
+// installs it.
 
 const utf8 = new TextEncoder()
 const fromUtf8 = new TextDecoder('utf-8', { ignoreBOM: true })
@@ -38,8 +39,8 @@ class Bytes extends Uint8Array<ArrayBuffer> {
   }
 }
 
-/** As its parent can be made. */
-const Made = Bytes as unknown as {
+/** `Bytes`, typed with the constructor overloads of its parent class. */
+const BytesConstructor = Bytes as unknown as {
   new (of: number | ArrayLike<number>): Bytes
   new (of: ArrayBuffer, at?: number, length?: number): Bytes
 }
@@ -53,18 +54,18 @@ function compare(left: Uint8Array, right: Uint8Array): number {
 }
 
 function bytesFrom(text: string, encoding = 'utf8'): Bytes {
-  if (encoding === 'utf8') return new Made(utf8.encode(text))
+  if (encoding === 'utf8') return new BytesConstructor(utf8.encode(text))
   if (encoding === 'hex') {
-    return new Made((text.match(/../g) ?? []).map((pair) => Number.parseInt(pair, 16)))
+    return new BytesConstructor((text.match(/../g) ?? []).map((pair) => Number.parseInt(pair, 16)))
   }
   const latin1 =
     encoding === 'latin1' ? text : binary(text.replaceAll('-', '+').replaceAll('_', '/'))
-  const bytes = new Made(latin1.length)
+  const bytes = new BytesConstructor(latin1.length)
   for (let at = 0; at < latin1.length; at++) bytes[at] = latin1.charCodeAt(at)
   return bytes
 }
 
-/** What is no base64 gives nothing; its reader compares the text with what comes of it. */
+/** Returns '' for invalid base64. The caller detects that by encoding the result again. */
 function binary(base64: string): string {
   try {
     return atob(base64)
@@ -77,15 +78,15 @@ export const buffer = {
   from(of: string | ArrayBuffer | ArrayLike<number>, second?: string | number, length?: number) {
     if (typeof of === 'string') return bytesFrom(of, second as string | undefined)
     return of instanceof ArrayBuffer
-      ? new Made(of, second as number | undefined, length)
-      : new Made(of)
+      ? new BytesConstructor(of, second as number | undefined, length)
+      : new BytesConstructor(of)
   },
-  alloc: (length: number) => new Made(length),
-  allocUnsafe: (length: number) => new Made(length),
+  alloc: (length: number) => new BytesConstructor(length),
+  allocUnsafe: (length: number) => new BytesConstructor(length),
   byteLength: (text: string) => utf8.encode(text).length,
   compare,
   concat(parts: readonly Uint8Array[]) {
-    const all = new Made(parts.reduce((sum, { length }) => sum + length, 0))
+    const all = new BytesConstructor(parts.reduce((sum, { length }) => sum + length, 0))
     let at = 0
     for (const part of parts) {
       all.set(part, at)

@@ -1,11 +1,11 @@
-// What protocol/ uses of `node:crypto`, for the browser: the server puts this file in its place
-// (node/console/pages.ts). It checks, and never signs: the page's own key is in session.ts.
+// A browser shim for the parts of `node:crypto` that protocol/ uses, substituted at build time
+// (node/console/page-build.ts). It only verifies; the page's signing key is in session.ts.
 
 import * as ed from '@noble/ed25519'
 import { sha256, sha512 } from '@noble/hashes/sha2.js'
 import { buffer } from './node-bytes.ts'
 
-// Files that import this one find it where Node has it.
+// Installs `Buffer` as a global, as in Node.js.
 Object.assign(globalThis, { Buffer: buffer })
 
 type Part = Uint8Array | string
@@ -18,20 +18,20 @@ const formed = (hash: Uint8Array, form?: Form) =>
 export const hash = (_: 'sha256', part: Part, form: Form) => formed(sha256(bytesOf(part)), form)
 
 export function createHash(_: 'sha256') {
-  const made = sha256.create()
+  const hasher = sha256.create()
   return {
-    update: (part: Part) => void made.update(bytesOf(part)),
-    digest: (form?: Form) => formed(made.digest(), form),
+    update: (part: Part) => void hasher.update(bytesOf(part)),
+    digest: (form?: Form) => formed(hasher.digest(), form),
   }
 }
 
 interface Key {
   readonly bytes: Uint8Array
-  /** Minus the key's point. */
+  /** The negated public key point. */
   readonly negated: ed.Point
 }
 
-/** Its rules were checked before (protocol/base/crypto.ts, rule 1). */
+/** The caller has already validated the key (protocol/base/crypto.ts, rule 1). */
 export function createPublicKey({ key }: { readonly key: { readonly x: string } }): Key {
   const bytes = buffer.from(key.x, 'base64url')
   return { bytes, negated: ed.Point.fromBytes(bytes).negate() }
@@ -39,7 +39,7 @@ export function createPublicKey({ key }: { readonly key: { readonly x: string } 
 
 const order = ed.Point.CURVE().n
 
-/** Rules 2 and 3 of protocol/base/crypto.ts: [S]B − [k]A is R, byte for byte. */
+/** Implements rules 2 and 3 of protocol/base/crypto.ts: [S]B − [k]A must equal R byte for byte. */
 export function verify(
   _: null,
   message: Uint8Array,
@@ -53,13 +53,13 @@ export function verify(
   return buffer.compare(point.toBytes(), r) === 0
 }
 
-/** Little-endian. */
+/** Decodes a little-endian integer. */
 function numberOf(bytes: Uint8Array): bigint {
   return BigInt(`0x${buffer.from(Uint8Array.from(bytes).reverse()).toString('hex')}`)
 }
 
 function neverSigns(): never {
-  throw new Error("this page signs with the browser's own key alone")
+  throw new Error("this page signs only with the browser's key")
 }
 
 export { neverSigns as createPrivateKey, neverSigns as sign }

@@ -1,5 +1,5 @@
-// Signed notes as protocol/base/note.ts has them, made by a key that stays in the browser. What the
-// page signs is what the command line would sign.
+// Creates signed notes in the format of protocol/base/note.ts with a key that stays in the browser.
+// The signed text is the same as on the command line.
 
 import type { Value } from '../../../http/api/drafts.ts'
 
@@ -9,7 +9,7 @@ export interface BrowserKey {
   sign(bytes: Uint8Array<ArrayBuffer>): Promise<ArrayBuffer>
 }
 
-/** The one text of a value: keys in order, no spaces. */
+/** Encodes a value as canonical JSON: sorted keys, no whitespace. */
 export function canonical(value: Value): string {
   if (typeof value !== 'object') return JSON.stringify(value)
   if (Array.isArray(value)) return `[${(value as readonly Value[]).map(canonical).join(',')}]`
@@ -20,7 +20,7 @@ export function canonical(value: Value): string {
     .join(',')}}`
 }
 
-/** `id` is the hash of what is signed. */
+/** Signs a request or a job. `id` is the hash of the signed text. */
 export async function signedNote(
   kind: 'request' | 'job',
   body: Value,

@@ -1,13 +1,13 @@
-// How a person wants the pages to look. The site keeps it, because each `gridnode open` has another
-// port, and a browser keeps what it knows by port. What this browser has of it counts until the
-// site has answered, so that a page that is loaded again does not change its colours.
+// The user's display preferences. The daemon stores them, because each `gridnode open` uses a
+// different port and browser storage is per port. The browser's copy applies until the daemon
+// responds, so that the theme does not flash on reload.
 
 import { ask, whoNow } from './session.ts'
 
-/** Chosen in this page since it was loaded. */
+/** Preferences changed since the page was loaded. */
 const chosen = new Map<string, string>()
 
-/** '' where nothing was chosen. */
+/** Returns a preference, or '' if it is not set. */
 export function choiceOf(name: string): string {
   return (
     chosen.get(name) ??
@@ -16,18 +16,18 @@ export function choiceOf(name: string): string {
   )
 }
 
-/** '' takes a choice back. */
+/** Sets a preference; '' resets it. */
 export function choose(name: string, value: string): void {
   chosen.set(name, value)
   localStorage.setItem(`gridnode ${name}`, value)
-  // An auditor's choices stay in the browser. Nobody loses work when one is not kept.
+  // An auditor's preferences stay in the browser. A failure to store one is harmless.
   if (whoNow()?.choices) void ask('v1/view/choices', { body: { name, value } }).catch(() => {})
 }
 
-/** Dates are whole and sums are not rounded: for those who cannot point at them. */
+/** Whether full dates and unrounded amounts are shown, for users who cannot use tooltips. */
 export const isExact = (): boolean => choiceOf('exact') === 'on'
 
-/** Light or dark, else as the system is. */
+/** Applies the light or dark theme, or the system default. */
 export function showColors(): void {
   document.documentElement.dataset['colours'] = choiceOf('colours')
 }

@@ -1,43 +1,46 @@
-// The place in the page is behind the `#` of the address: links lead there, and back works.
+// Hash-based routing: the route is in the URL fragment, so that links and the back button work.
 
 import { useEffect, useState } from 'preact/hooks'
 import type { SessionResponse } from '../../../http/api/console.ts'
 
 export interface Place {
-  /** `#/jobs/3db7/log` is jobs, 3db7, log. */
+  /** Path segments: `#/jobs/3db7/log` gives jobs, 3db7, log. */
   readonly words: readonly string[]
   readonly query: URLSearchParams
 }
 
-/** What each page is given. */
+/** The props that every page receives. */
 export interface PageProps {
   readonly place: Place
   readonly who: SessionResponse
 }
 
-function placeNow(): Place {
+function currentRoute(): Place {
   const [path = '', query] = location.hash.replace(/^#\/?/, '').split('?')
-  return { words: path.split('/').filter((word) => word !== ''), query: new URLSearchParams(query) }
+  return {
+    words: path.split('/').filter((segment) => segment !== ''),
+    query: new URLSearchParams(query),
+  }
 }
 
 export function usePlace(): Place {
-  const [place, setPlace] = useState(placeNow)
+  const [route, setRoute] = useState(currentRoute)
   useEffect(() => {
-    const tell = (): void => setPlace(placeNow())
-    addEventListener('hashchange', tell)
-    return () => removeEventListener('hashchange', tell)
+    const update = (): void => setRoute(currentRoute())
+    addEventListener('hashchange', update)
+    return () => removeEventListener('hashchange', update)
   }, [])
-  return place
+  return route
 }
 
 type Query = Readonly<Record<string, string | number | undefined>>
 
-/** `#/jobs?kind=failed` */
+/** Builds a link such as `#/jobs?kind=failed`. */
 export function linkTo(path: string, query: Query = {}): string {
   return `#/${withQuery(path, query)}`
 }
 
-/** What is empty is left out. */
+/** Appends a query string, omitting empty values. */
 export function withQuery(path: string, query: Query): string {
   const pairs = Object.entries(query)
     .filter(([, value]) => value !== undefined && value !== '')
@@ -45,7 +48,7 @@ export function withQuery(path: string, query: Query): string {
   return pairs.length === 0 ? path : `${path}?${pairs.join('&')}`
 }
 
-/** Without a step for *back*: for what one types. */
+/** Navigates without adding a history entry, for use while the user types. */
 export function replacePlace(link: string): void {
   history.replaceState(null, '', link)
   dispatchEvent(new HashChangeEvent('hashchange'))

@@ -1,14 +1,21 @@
-// Which place a person means who types a name into the search of the console.
+// Resolves text typed into the console's search to a route.
 
-interface Meant {
+/** Routes of the pages whose title differs from their route. */
+const pageAliases: ReadonlyMap<string, string> = new Map([
+  ['usage', 'money'],
+  ['audit log', 'acts'],
+])
+
+interface SearchTarget {
   readonly path: string
-  /** A part of the name of a job. */
+  /** Part of a job name. */
   readonly like?: string
 }
 
-/** @param pages by the first word of their addresses */
-export function placeOf(typed: string, pages: readonly string[]): Meant {
-  const word = typed.toLowerCase()
+/** @param pages the first route segment of each page */
+export function placeOf(typed: string, pages: readonly string[]): SearchTarget {
+  const lower = typed.toLowerCase()
+  const word = pageAliases.get(lower) ?? lower
   const page = pages.find((one) => one === word) ?? pages.find((one) => one === `${word}s`)
   if (page !== undefined) return { path: page }
   if (/^[0-9a-f]{4,12}$/.test(word) && pages.includes('jobs')) return { path: `jobs/${word}` }

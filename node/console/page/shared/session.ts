@@ -1,7 +1,7 @@
-// The browser's own key, and what it opens: a session that each question to the node goes with.
+// Manages the browser's key and the session that authenticates every request to the daemon.
 //
-// Invariants: the private key cannot be taken out of the browser. The session is in this page's
-// memory alone. The code of a link leaves the address bar before anything else happens.
+// Invariants: the private key is not extractable. The session token is only in this page's memory.
+// The login code is removed from the address bar before anything else happens.
 
 import { sessionText } from '../../../../protocol/rules/jobs/users/session-text.ts'
 import type { DoorResponse, SessionResponse, TicketResponse } from '../../../http/api/console.ts'
@@ -18,68 +18,72 @@ export class Refused extends Error {
   }
 }
 
-let door: DoorResponse | undefined
+let siteInfo: DoorResponse | undefined
 let session: SessionResponse | undefined
 let opening: Promise<SessionResponse> | undefined
 let ownKeyNow: BrowserKey | undefined
-/** Of the site's clock before that of this machine. */
+/** How far the site's clock is ahead of this machine's. */
 let aheadMs = 0
 
-export const doorNow = (): DoorResponse | undefined => door
+export const doorNow = (): DoorResponse | undefined => siteInfo
 
-/** Who is logged in. */
+/** Returns the current session, if logged in. */
 export const whoNow = (): SessionResponse | undefined => session
 
-/** What signs in this page: jobs, and requests about them. */
+/** Returns the identity and key with which this page signs jobs and job requests. */
 export function signerNow(): {
   readonly site: string
   readonly user: string
   readonly key: BrowserKey
   readonly at: number
 } {
-  if (!door || !session || !ownKeyNow) throw new Refused('no_login', 'Log in first: gridnode open')
-  return { site: door.site, user: session.user, key: ownKeyNow, at: Date.now() + aheadMs }
+  if (!siteInfo || !session || !ownKeyNow)
+    throw new Refused('no_login', 'Log in first: gridnode open')
+  return { site: siteInfo.site, user: session.user, key: ownKeyNow, at: Date.now() + aheadMs }
 }
 
-/** Takes the code of a link out of the address bar; '' without one. */
+/** Removes the login code from the address bar and returns it, or '' if there is none. */
 export function takeCode(): string {
-  const asked = new URLSearchParams(location.hash.slice(1))
-  const code = asked.get('in')
+  const params = new URLSearchParams(location.hash.slice(1))
+  const code = params.get('in')
   if (code === null) return ''
-  history.replaceState(null, '', `#/${(asked.get('to') ?? '').replace(/^\/+/, '')}`)
+  history.replaceState(null, '', `#/${(params.get('to') ?? '').replace(/^\/+/, '')}`)
   return code
 }
 
-/** @throws Refused when the site does not know this browser */
+/** @throws Refused if the site does not recognize this browser */
 export async function logIn(code = ''): Promise<SessionResponse> {
   opening ??= openAsAnyone(code).finally(() => (opening = undefined))
   return opening
 }
 
-/** A browser that another person used here gets a key for the one who brings a link. */
+/**
+ * Logs in. If the stored key belongs to another user, generates a new key for the user of the login
+ * link.
+ */
 async function openAsAnyone(code: string): Promise<SessionResponse> {
   try {
     return await open(code)
   } catch (error) {
     if (code === '' || !(error instanceof Refused) || error.code !== 'other_person') throw error
-    await forgetKey()
+    await deleteKey()
     return open(code)
   }
 }
 
 async function open(code: string): Promise<SessionResponse> {
-  // Its key is looked for while the site answers.
+  // Loads the key while the request is in flight.
   const finding = isSecureContext ? ownKey(code !== '') : undefined
   finding?.catch(() => {})
-  door = await send<DoorResponse>('v1/view/door')
-  if (door.isOffline) throw new Refused('offline', '')
+  siteInfo = await send<DoorResponse>('v1/view/door')
+  if (siteInfo.isOffline) throw new Refused('offline', '')
   if (!isSecureContext) {
     throw new Refused(
       'no_https',
-      'Browsers keep keys only for pages that come over https, or ' + 'from this very machine.',
+      'Browsers store keys only for pages served over HTTPS or from localhost.',
     )
   }
-  const { site, nowEpochMs } = door
+  const { site, nowEpochMs } = siteInfo
   aheadMs = nowEpochMs - Date.now()
   const pair = await finding
   if (!pair) throw new Refused('no_login', '')
@@ -87,41 +91,41 @@ async function open(code: string): Promise<SessionResponse> {
   const sign = (bytes: Uint8Array<ArrayBuffer>): Promise<ArrayBuffer> =>
     crypto.subtle.sign('Ed25519', pair.privateKey, bytes)
   ownKeyNow = { publicKey: key, sign }
-  // Two tabs that open at once sign two moments.
+  // A random offset makes two tabs that log in simultaneously sign different timestamps.
   const at = nowEpochMs + crypto.getRandomValues(new Uint8Array(1))[0]!
-  const asked = { site, key, at, code, about: browserName() }
-  const text = new TextEncoder().encode(sessionText(asked))
+  const login = { site, key, at, code, about: browserName() }
+  const text = new TextEncoder().encode(sessionText(login))
   const signature = hex(new Uint8Array(await sign(text)))
-  const { site: _, ...body } = asked
+  const { site: _, ...body } = login
   session = await send<SessionResponse>('v1/session', { body: { ...body, signature } })
   return session
 }
 
-/** Asks the node; a session that has ended is opened again by the key. */
-export async function ask<Answer>(path: string, options: Sent = {}): Promise<Answer> {
+/** Sends a request to the daemon. An expired session is renewed with the browser's key. */
+export async function ask<Body>(path: string, options: SendOptions = {}): Promise<Body> {
   if (!session) await logIn()
   try {
-    return await send<Answer>(path, options)
+    return await send<Body>(path, options)
   } catch (error) {
     if (!(error instanceof Refused) || error.code !== 'no_login') throw error
     await logIn()
-    return send<Answer>(path, options)
+    return send<Body>(path, options)
   }
 }
 
-/** The first bytes of an answer that is a file; the rest is not sent. */
+/** Downloads at most the first `bytesMax` bytes of a file. */
 export async function askBytes(
   path: string,
   bytesMax: number,
   signal: AbortSignal,
 ): Promise<Uint8Array<ArrayBuffer>> {
   const { ticket } = await ask<TicketResponse>('v1/ticket', { body: { path }, signal })
-  const answer = await fetch(`d/${ticket}/part`, { signal })
-  if (!answer.ok || !answer.body) {
-    const { code, message } = ((await answer.json()) as ApiError).error
+  const response = await fetch(`d/${ticket}/part`, { signal })
+  if (!response.ok || !response.body) {
+    const { code, message } = ((await response.json()) as ApiError).error
     throw new Refused(code, message)
   }
-  const reader = answer.body.getReader()
+  const reader = response.body.getReader()
   const bytes = new Uint8Array(bytesMax)
   let length = 0
   while (length < bytesMax) {
@@ -135,15 +139,15 @@ export async function askBytes(
   return bytes.slice(0, length)
 }
 
-/** At most one of them: a body of JSON, a text, or bytes to be kept. */
-interface Sent {
+/** Request options. At most one of `body` (JSON), `text` and `bytes` (an upload) is set. */
+interface SendOptions {
   readonly body?: object
   readonly text?: string
   readonly bytes?: Blob
   readonly signal?: AbortSignal
 }
 
-/** Saves an answer of the node as a file, as it comes. */
+/** Streams a response from the daemon to a downloaded file. */
 export async function download(path: string, name: string): Promise<void> {
   const { ticket } = await ask<TicketResponse>('v1/ticket', { body: { path } })
   const link = document.createElement('a')
@@ -152,12 +156,12 @@ export async function download(path: string, name: string): Promise<void> {
   link.click()
 }
 
-async function send<Answer>(
+async function send<Body>(
   path: string,
-  { body, text, bytes, signal }: Sent = {},
-): Promise<Answer> {
+  { body, text, bytes, signal }: SendOptions = {},
+): Promise<Body> {
   const content = body ? JSON.stringify(body) : (text ?? bytes)
-  const answer = await fetch(path, {
+  const response = await fetch(path, {
     method: bytes ? 'PUT' : content === undefined ? 'GET' : 'POST',
     headers: {
       ...(session && {
@@ -169,51 +173,52 @@ async function send<Answer>(
     ...(content !== undefined && { body: content }),
     ...(signal && { signal }),
   })
-  const said = await contentOf(answer)
-  if (answer.ok) return said as Answer
-  if (said === undefined || said instanceof Uint8Array) throw refusedByProxy(answer.status)
-  const { code, message } = (said as ApiError).error
+  const result = await contentOf(response)
+  if (response.ok) return result as Body
+  if (result === undefined || result instanceof Uint8Array) throw refusedByProxy(response.status)
+  const { code, message } = (result as ApiError).error
   throw new Refused(code, message)
 }
 
-/** The node's refusals are JSON: this one comes from a web server before it. */
+/** Creates the error for a non-JSON error response, which must come from a reverse proxy. */
 function refusedByProxy(status: number): Refused {
   return new Refused(
     'proxy',
     status === 413
-      ? 'The web server before this site takes no files of that size. Its administrator sets ' +
-          'client_max_body_size, or what it is called there.'
-      : `The web server before this site answered ${status}. Its administrator has to look there.`,
+      ? "The site's reverse proxy rejects files of this size. The administrator must raise " +
+          'client_max_body_size or its equivalent.'
+      : `The site's reverse proxy returned status ${status}. Contact the administrator.`,
   )
 }
 
-/** What is no JSON comes as bytes. */
-async function contentOf(answer: Response): Promise<unknown> {
-  if (answer.status === 204) return undefined
-  const isJson = answer.headers.get('content-type')?.startsWith('application/json')
-  return isJson ? answer.json() : new Uint8Array(await answer.arrayBuffer())
+/** Returns the parsed JSON body, or the raw bytes of any other content type. */
+async function contentOf(response: Response): Promise<unknown> {
+  if (response.status === 204) return undefined
+  const isJson = response.headers.get('content-type')?.startsWith('application/json')
+  return isJson ? response.json() : new Uint8Array(await response.arrayBuffer())
 }
 
-/** Of this browser at this address; made when a link lets it in. */
-async function ownKey(make: boolean): Promise<CryptoKeyPair | undefined> {
+/** Returns this browser's key for this origin. It is generated only at login with a link. */
+async function ownKey(create: boolean): Promise<CryptoKeyPair | undefined> {
   const request = indexedDB.open('gridnode', 1)
   request.onupgradeneeded = () => request.result.createObjectStore('keys')
   const store = await opened(request)
-  const asked: IDBRequest<unknown> = store.transaction('keys').objectStore('keys').get('own')
-  const known = (await opened(asked)) as CryptoKeyPair | undefined
-  if (known || !make) return known
-  const made = (await crypto.subtle.generateKey('Ed25519', false, ['sign', 'verify']).catch(() => {
-    throw new Refused(
-      'old_browser',
-      'This browser cannot make an Ed25519 key. Chrome 137, ' +
-        'Firefox 129 and Safari 17 can, and later ones.',
-    )
-  })) as CryptoKeyPair
-  await opened(store.transaction('keys', 'readwrite').objectStore('keys').put(made, 'own'))
-  return made
+  const lookup: IDBRequest<unknown> = store.transaction('keys').objectStore('keys').get('own')
+  const known = (await opened(lookup)) as CryptoKeyPair | undefined
+  if (known || !create) return known
+  const created = (await crypto.subtle
+    .generateKey('Ed25519', false, ['sign', 'verify'])
+    .catch(() => {
+      throw new Refused(
+        'old_browser',
+        'This browser cannot generate Ed25519 keys. Use Chrome 137, Firefox 129, Safari 17 or later.',
+      )
+    })) as CryptoKeyPair
+  await opened(store.transaction('keys', 'readwrite').objectStore('keys').put(created, 'own'))
+  return created
 }
 
-async function forgetKey(): Promise<void> {
+async function deleteKey(): Promise<void> {
   const store = await opened(indexedDB.open('gridnode', 1))
   await opened(store.transaction('keys', 'readwrite').objectStore('keys').delete('own'))
 }
@@ -221,16 +226,16 @@ async function forgetKey(): Promise<void> {
 function opened<Result>(request: IDBRequest<Result>): Promise<Result> {
   return new Promise((resolve, reject) => {
     request.onsuccess = () => resolve(request.result)
-    request.onerror = () => reject(request.error ?? new Error('the browser keeps no keys'))
+    request.onerror = () => reject(request.error ?? new Error('the browser cannot store keys'))
   })
 }
 
-/** `Firefox on Linux` */
+/** Describes the browser, such as `Firefox on Linux`. */
 function browserName(): string {
-  const said = navigator.userAgent
-  const browser = ['Firefox', 'Edg', 'Chrome', 'Safari'].find((name) => said.includes(name))
+  const userAgent = navigator.userAgent
+  const browser = ['Firefox', 'Edg', 'Chrome', 'Safari'].find((name) => userAgent.includes(name))
   const system = ['Android', 'iPhone', 'iPad', 'Linux', 'Windows', 'Mac'].find((name) =>
-    said.includes(name),
+    userAgent.includes(name),
   )
-  return `${browser === 'Edg' ? 'Edge' : (browser ?? 'a browser')} on ${system ?? 'its machine'}`
+  return `${browser === 'Edg' ? 'Edge' : (browser ?? 'a browser')} on ${system ?? 'an unknown system'}`
 }

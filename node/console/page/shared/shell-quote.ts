@@ -1,10 +1,10 @@
-// Words of commands that pages show to be copied. Addresses of pages have some of them, and
-// whoever made a link could have written anything there.
+// Quotes arguments in the commands that pages offer for copying. Some come from the URL and are
+// untrusted.
 
 import { quotedWord } from '../../../../protocol/base/shell-word.ts'
 import { plain } from './format.ts'
 
-/** One word for a shell, and nothing that a terminal obeys. */
+/** Returns one shell word without terminal control characters. */
 export function commandWord(text: string): string {
   return quotedWord(plain(text))
 }

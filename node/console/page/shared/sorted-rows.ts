@@ -1,20 +1,20 @@
-// Puts the rows of a table in the order that its reader has asked for, and writes them as a file.
+// Sorts table rows by a column and exports them as CSV.
 
 import { csvText, type Cell } from '../../../../protocol/accounting/csv.ts'
 import { credits } from './format.ts'
 
-/** A bigint is microcredits. Undefined: not known, which stands last in either order. */
+/** A bigint is in microcredits. Undefined means unknown and sorts last in either direction. */
 export type Value = string | number | bigint | undefined
 
 export interface Valued<Row> {
-  /** Its name in the address and in the file: snake case, with its unit. */
+  /** Column name in the URL and the CSV file: snake case, including the unit. */
   readonly sort?: string
-  /** The largest comes first. */
+  /** The column sorts in descending order by default. */
   readonly isDescending?: boolean
   value?(row: Row): Value
 }
 
-/** @param by the name of a column; with `-` before it the other way round. Equal rows stay. */
+/** @param by a column name, prefixed with `-` for the reverse order. The sort is stable. */
 export function sortedRows<Row>(
   rows: readonly Row[],
   columns: readonly Valued<Row>[],
@@ -33,14 +33,14 @@ export function sortedRows<Row>(
     .map(({ row }) => row)
 }
 
-/** `node9` comes before `Node10`. */
+/** Returns a natural sort key: `node9` sorts before `Node10`. */
 function keyOf(value: Value): Value {
   return typeof value !== 'string'
     ? value
     : value.toLowerCase().replace(/\d+/g, (digits) => digits.padStart(16, '0'))
 }
 
-/** Of the columns that have a value. */
+/** Exports the columns that have a `value` function as CSV. */
 export function rowsCsv<Row>(rows: readonly Row[], columns: readonly Valued<Row>[]): string {
   const valued = columns.filter((column) => 'value' in column)
   return csvText(

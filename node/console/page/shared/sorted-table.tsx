@@ -1,5 +1,5 @@
-// A table of which the page has all rows: sorted by the column that one chooses, shown a part at a
-// time, and saved whole. Order and part are in the address, so a page has one such table.
+// A table that is sorted, paginated and exported in the browser. The sort order and offset are in
+// the URL, so a page can have only one such table.
 
 import { Money, Table, type Column } from './components.tsx'
 import { grouped } from './format.ts'
@@ -10,7 +10,7 @@ import { rowsCsv, sortedRows, type Valued } from './sorted-rows.ts'
 
 export type SortedColumn<Row> = Column<Row> & Valued<Row>
 
-/** The widest table then stays below 1,500 elements, with a picture above it. */
+/** Keeps the widest table, with a chart above it, below 1,500 DOM elements. */
 const rowsShown = 36
 
 export function SortedTable<Row>({
@@ -23,12 +23,12 @@ export function SortedTable<Row>({
 }: {
   label: string
   columns: readonly SortedColumn<Row>[]
-  /** In the order that holds until another is chosen. */
+  /** Rows in their default order. */
   rows: readonly Row[]
   keyOf: (row: Row) => string | number
-  /** The name under which it is saved. */
+  /** Name of the downloaded file. */
   file: string
-  /** For a file with more than the columns have. */
+  /** Generates a CSV file with more data than the columns show. */
   csv?: (rows: readonly Row[]) => string
 }): Shown {
   const { words, query } = usePlace()
@@ -36,9 +36,9 @@ export function SortedTable<Row>({
   const link = (sort: string, skip = 0): string =>
     linkTo(words.join('/'), { ...Object.fromEntries(query), sort, skip: skip || '' })
   const all = sortedRows(rows, columns, by)
-  // Rows may have gone since the link was made.
-  const asked = Math.max(0, Math.floor(Number(query.get('skip'))) || 0)
-  const skip = asked < all.length ? asked : 0
+  // Rows may have been removed since the link was created.
+  const requested = Math.max(0, Math.floor(Number(query.get('skip'))) || 0)
+  const skip = requested < all.length ? requested : 0
   const end = Math.min(all.length, skip + rowsShown)
   return (
     <>
@@ -55,21 +55,21 @@ export function SortedTable<Row>({
             {grouped(skip + 1)} to {grouped(end)} of {grouped(all.length)}
           </span>
         )}
-        {skip > 0 && <a href={link(by, Math.max(0, skip - rowsShown))}>those before</a>}
-        {end < all.length && <a href={link(by, end)}>the next ones</a>}
+        {skip > 0 && <a href={link(by, Math.max(0, skip - rowsShown))}>previous</a>}
+        {end < all.length && <a href={link(by, end)}>next</a>}
         <button
           type="button"
           class="link"
           onClick={() => saveCsv(csv ? csv(all) : rowsCsv(all, columns), file)}
         >
-          save as CSV
+          download CSV
         </button>
       </p>
     </>
   )
 }
 
-/** A column of words, from A to Z. */
+/** Creates a text column, sorted from A to Z. */
 export function textColumn<Row>(
   title: string,
   value: (row: Row) => string | undefined,
@@ -78,7 +78,7 @@ export function textColumn<Row>(
   return { title, sort: nameOf(title), value, cell }
 }
 
-/** A column of counts or of microcredits, the largest first. */
+/** Creates a column of counts or microcredits, sorted largest first. */
 export function numberColumn<Row>(
   title: string,
   value: (row: Row) => number | bigint | undefined,
@@ -88,7 +88,7 @@ export function numberColumn<Row>(
   return { title, sort: nameOf(`${title} ${unit}`), number: true, isDescending: true, value, cell }
 }
 
-/** A column of microcredits, in which only what is above zero counts and is shown. */
+/** Creates a column of microcredits that treats negative amounts as zero and leaves zero blank. */
 export function sumColumn<Row>(title: string, sum: (row: Row) => bigint): SortedColumn<Row> {
   return numberColumn(
     title,
@@ -96,6 +96,11 @@ export function sumColumn<Row>(title: string, sum: (row: Row) => bigint): Sorted
     (row) => sum(row) > 0n && <Money amount={String(sum(row))} />,
     'credits',
   )
+}
+
+/** Changes the displayed title of a column. Its name in the URL and the CSV file is unchanged. */
+export function labeled<Row>(title: string, column: SortedColumn<Row>): SortedColumn<Row> {
+  return { ...column, title }
 }
 
 const nameOf = (title: string): string => (title.match(/\w+/g) ?? []).join('_')

@@ -1,27 +1,32 @@
-// Questions of a page that nobody sees wait until somebody does. Browsers open six connections to
-// an address for all their tabs, and a question that waits for news at the site keeps one.
+// Suspends requests while the page is hidden, and sets refresh intervals. Browsers allow six
+// connections per host across all tabs, and each long poll occupies one.
 
 import type { ChangedJobs } from '../../../http/api/console.ts'
 
-/** What one notices: whose jobs do something are told of it at once, and then every two seconds. */
+/**
+ * Delays between polls: the first change is shown immediately, and further changes every two
+ * seconds.
+ */
 const restsMs = { afterQuiet: 1_000, amidChanges: 2_000 }
 
-/** How long to wait before the next question for changes; `tookMs`: until the last answer came. */
+/**
+ * Returns the delay before the next poll for changes. `tookMs` is the duration of the last poll.
+ */
 export function restMs(tookMs: number): number {
   return tookMs < restsMs.afterQuiet ? restsMs.amidChanges : restsMs.afterQuiet
 }
 
-/** What a page says of one job depends on others now and then, such as when it may start. */
+/** Refresh interval for a job's data when other jobs change, which can affect its start time. */
 const othersMs = 30_000
-/** Sums, prices, sites. */
+/** Refresh interval for totals, prices and sites. */
 const widerMs = 10_000
 const seldomMs = 60_000
 
 /**
- * How old an answer gets before it is asked for again, when these jobs have changed.
+ * Returns the maximum age of a response after the given jobs have changed.
  *
- * @param jobs undefined: any may have changed
- * @param everyMs how often it is asked for anyway; what is seldom asked for is a long answer
+ * @param jobs undefined if any job may have changed
+ * @param everyMs the regular polling interval; a long one indicates a large response
  */
 export function ageMaxMs(path: string, jobs: ChangedJobs | undefined, everyMs = 0): number {
   if (everyMs >= seldomMs) return everyMs
@@ -29,7 +34,7 @@ export function ageMaxMs(path: string, jobs: ChangedJobs | undefined, everyMs = 
   return isConcerned(path, jobs) ? 0 : othersMs
 }
 
-/** Whether one of these jobs is what the answer is about: a job, or a list of them. */
+/** Returns whether the response for `path`, a job or a job list, depends on one of these jobs. */
 export function isConcerned(path: string, jobs: ChangedJobs | undefined): boolean {
   if (!jobs) return true
   const [, job] = /jobs\/([0-9a-f]+)/.exec(path) ?? []
@@ -37,14 +42,17 @@ export function isConcerned(path: string, jobs: ChangedJobs | undefined): boolea
   return [...jobs.own, ...jobs.others].some((one) => one.startsWith(job))
 }
 
-/** What it needs of `document`. */
+/** The part of `document` that is used here. */
 interface Page {
   readonly visibilityState: string
-  addEventListener(kind: 'visibilitychange', tell: () => void): void
-  removeEventListener(kind: 'visibilitychange', tell: () => void): void
+  addEventListener(kind: 'visibilitychange', listener: () => void): void
+  removeEventListener(kind: 'visibilitychange', listener: () => void): void
 }
 
-/** Begins `work` once the page is seen, and again when it was hidden meanwhile. */
+/**
+ * Runs `work` once the page is visible. Aborts it when the page is hidden and restarts it
+ * afterward.
+ */
 export async function whileSeen<Result>(
   page: Page,
   work: (signal: AbortSignal) => Promise<Result>,
@@ -53,24 +61,24 @@ export async function whileSeen<Result>(
   for (;;) {
     const stop = new AbortController()
     await new Promise<void>((resolve) => {
-      const look = (): void => {
+      const onChange = (): void => {
         if (page.visibilityState === 'hidden') return
-        page.removeEventListener('visibilitychange', look)
+        page.removeEventListener('visibilitychange', onChange)
         resolve()
       }
-      page.addEventListener('visibilitychange', look)
-      look()
+      page.addEventListener('visibilitychange', onChange)
+      onChange()
     })
-    const look = (): void => {
+    const onChange = (): void => {
       if (page.visibilityState === 'hidden') stop.abort()
     }
-    page.addEventListener('visibilitychange', look)
+    page.addEventListener('visibilitychange', onChange)
     try {
       return await work(signal ? AbortSignal.any([signal, stop.signal]) : stop.signal)
     } catch (error) {
       if (!stop.signal.aborted || signal?.aborted) throw error
     } finally {
-      page.removeEventListener('visibilitychange', look)
+      page.removeEventListener('visibilitychange', onChange)
     }
   }
 }

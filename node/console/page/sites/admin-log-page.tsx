@@ -1,4 +1,4 @@
-// What was done for the whole site, when and by whom.
+// The audit log page: site-wide administrative actions, with their time and user.
 
 import { useState } from 'preact/hooks'
 import type { ActRow, ActsPage } from '../../../http/api/console.ts'
@@ -12,32 +12,31 @@ import { ask, Refused } from '../shared/session.ts'
 import { actsCsv } from './site-files.ts'
 
 const limit = 100
-const lookEachMs = 10_000
+const pollIntervalMs = 10_000
 
 export function Acts({ place: { query } }: PageProps): Shown {
   const skip = Number(query.get('skip') ?? 0)
   const sort = query.get('sort') ?? ''
   const { value, error } = useAnswer<ActsPage>(
     withQuery('v1/acts', { sort, skip: skip || '', limit }),
-    lookEachMs,
+    pollIntervalMs,
   )
   const from = (at: number): string => linkTo('acts', { sort, skip: Math.max(0, at) || '' })
-  const [before, after] =
-    sort === '' || sort === 'when' ? ['newer', 'older'] : ['those before', 'the next ones']
+  const [before, after] = sort === '' || sort === 'when' ? ['newer', 'older'] : ['previous', 'next']
   return (
     <>
-      <h1>Acts</h1>
-      <p class="note">What was done for the whole site. It is kept for 400 days.</p>
+      <h1>Audit log</h1>
+      <p class="note">Site-wide administrative actions, retained for 400 days.</p>
       {error && <Refusal error={error} />}
       {value &&
         (value.rows.length === 0 ? (
           <p class="empty">
-            Nothing was done yet for the whole site. What its administrator changes, says on the
-            ledger or orders for the jobs of others will stand here.
+            No actions yet. Configuration changes, ledger statements and actions on other users’
+            jobs by an administrator are listed here.
           </p>
         ) : (
           <Table
-            label="acts"
+            label="audit log"
             columns={columns}
             rows={value.rows}
             order={{ by: sort || 'when', linkTo: (by: string) => linkTo('acts', { sort: by }) }}
@@ -48,12 +47,12 @@ export function Acts({ place: { query } }: PageProps): Shown {
         <p class="parts">
           {skip > 0 && <a href={from(skip - limit)}>{before}</a>}
           {value.more && <a href={from(skip + limit)}>{after}</a>}
-          {value.rows.length > 0 && <SaveAll sort={sort} />}
+          {value.rows.length > 0 && <DownloadAll sort={sort} />}
         </p>
       )}
       <div class="foot">
-        <a href={linkTo('site')}>the site</a>
-        <Command words="gridnode acts" />
+        <a href={linkTo('site')}>site</a>
+        <Command line="gridnode admin-log" />
       </div>
     </>
   )
@@ -61,44 +60,44 @@ export function Acts({ place: { query } }: PageProps): Shown {
 
 const columns: readonly Column<ActRow>[] = [
   {
-    title: 'when, by your clock',
+    title: 'local time',
     sort: 'when',
     isDescending: true,
     cell: ({ epochMs }) => wholeDate(epochMs),
   },
   {
-    title: 'who',
+    title: 'user',
     sort: 'who',
     cell: ({ who }) => (who === 'somebody' ? 'name not given (admin socket)' : plain(who)),
   },
   {
-    title: 'what',
+    title: 'command',
     sort: 'what',
     wide: true,
     cell: ({ what }) => <code>gridnode {plain(what)}</code>,
   },
   {
-    title: 'on the ledger',
+    title: 'ledger',
     cell: ({ entry }) =>
       entry === undefined ? '' : <a href={linkTo(`ledger/${entry}`)}>entry {entry}</a>,
   },
 ]
 
-const limitOfFile = 1_000
+const exportPageSize = 1_000
 
-/** All that is kept, and not only what is shown. */
-function SaveAll({ sort }: { sort: string }): Shown {
+/** Downloads all retained entries, not only the current page. */
+function DownloadAll({ sort }: { sort: string }): Shown {
   const [error, setError] = useState<Refused>()
   const save = async (): Promise<void> => {
     const rows: ActRow[] = []
     for (let more = true; more;) {
       const page = await ask<ActsPage>(
-        withQuery('v1/acts', { sort, skip: rows.length || '', limit: limitOfFile }),
+        withQuery('v1/acts', { sort, skip: rows.length || '', limit: exportPageSize }),
       )
       rows.push(...page.rows)
       more = page.more
     }
-    saveCsv(actsCsv(rows), 'acts.csv')
+    saveCsv(actsCsv(rows), 'audit-log.csv')
   }
   return (
     <>
@@ -108,12 +107,12 @@ function SaveAll({ sort }: { sort: string }): Shown {
         onClick={() =>
           void save().catch((cause: unknown) =>
             setError(
-              cause instanceof Refused ? cause : new Refused('away', 'The site does not answer.'),
+              cause instanceof Refused ? cause : new Refused('away', 'The site is not responding.'),
             ),
           )
         }
       >
-        save as CSV
+        download CSV
       </button>
       {error && (
         <span class="refusal" role="alert">

@@ -1,5 +1,5 @@
-// Where the lines of a chart are, their scales, and the names at their ends. Numbers are pixels, so
-// texts keep their size.
+// Computes the geometry of a line chart: lines, axes and line labels. Coordinates are in pixels, so
+// that text is not scaled.
 
 export interface ChartPoint {
   readonly epochMs: number
@@ -14,14 +14,14 @@ export interface ChartLine {
 export interface ChartShape {
   readonly width: number
   readonly height: number
-  /** Of the part that has the lines. */
+  /** Bounds of the plot area. */
   readonly left: number
   readonly right: number
   readonly bottom: number
   readonly lines: readonly {
     readonly name: string
     readonly path: string
-    /** Of its name. */
+    /** Vertical position of the line's label. */
     readonly y: number
   }[]
   readonly values: readonly { readonly value: number; readonly y: number }[]
@@ -48,15 +48,15 @@ export function chartShape({
   letters,
 }: {
   readonly lines: readonly ChartLine[]
-  /** The top of the scale at the least. */
+  /** Minimum upper bound of the value axis. */
   readonly most: number
   readonly fromMs: number
   readonly untilMs: number
   readonly stepMs: number
   readonly isNarrow: boolean
-  /** Of the reader's clock before UTC. */
+  /** Offset of local time from UTC. */
   readonly offsetMs: number
-  /** Of the longest name at the end of a line. */
+  /** Length of the longest line label. */
   readonly letters: number
 }): ChartShape {
   const { width, height, left, end } = isNarrow ? narrow : wide
@@ -104,7 +104,7 @@ export function chartShape({
 
 const tenth = (value: number): number => Math.round(value * 10) / 10
 
-/** A number whose half is short, too: a scale that one can read. */
+/** Rounds up to an axis maximum whose half is also a round number. */
 export function roundUp(value: number): number {
   if (value <= 0) return 1
   const unit = 10 ** Math.floor(Math.log10(value))
@@ -113,7 +113,7 @@ export function roundUp(value: number): number {
     .find((one) => one >= value * 0.999_999)!
 }
 
-/** Where nothing is known the line has a gap; a point by itself is a dot. */
+/** Builds an SVG path with gaps for missing samples. An isolated point is drawn as a dot. */
 function linePath(
   points: readonly ChartPoint[],
   {
@@ -136,7 +136,7 @@ function linePath(
     .join('')
 }
 
-/** Without the domains of sites whose first words tell them apart, as there is little room. */
+/** Shortens site names to their first component if that is unique, and truncates them to fit. */
 export function shortNames(names: readonly string[], lettersMax: number): readonly string[] {
   const first = names.map((name) => name.split('.')[0]!)
   const some = new Set(first).size === names.length ? first : names
@@ -145,26 +145,26 @@ export function shortNames(names: readonly string[], lettersMax: number): readon
   )
 }
 
-/** Names that would lie on one another move up or down, in the order of their lines. */
+/** Moves overlapping labels apart vertically, preserving the order of their lines. */
 export function apart(
-  places: readonly number[],
+  positions: readonly number[],
   { least, most }: { readonly least: number; readonly most: number },
 ): readonly number[] {
-  const order = places.map((y, at) => ({ y, at })).toSorted((a, b) => a.y - b.y || a.at - b.at)
+  const order = positions.map((y, at) => ({ y, at })).toSorted((a, b) => a.y - b.y || a.at - b.at)
   let free = least
   for (const one of order) {
     one.y = Math.max(one.y, free)
     free = one.y + nameHeight
   }
-  let room = most
+  let limit = most
   for (const one of order.toReversed()) {
-    one.y = Math.min(one.y, room)
-    room = one.y - nameHeight
+    one.y = Math.min(one.y, limit)
+    limit = one.y - nameHeight
   }
   return order.toSorted((a, b) => a.at - b.at).map(({ y }) => y)
 }
 
-/** By the reader's clock, with the same time between them: parts of a day, or whole ones. */
+/** Returns evenly spaced axis ticks in local time, at fractions or multiples of a day. */
 function timesOf(
   fromMs: number,
   untilMs: number,

@@ -1,11 +1,11 @@
-// Draws lines over some days: dashes and names tell them apart, not their colours alone.
+// A line chart over several days. Lines differ by dash pattern and label, not only by color.
 
 import { useEffect, useState } from 'preact/hooks'
 import { wholeDate } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { chartShape, shortNames, type ChartLine } from './chart-shape.ts'
 
-/** As many as there are colours in the style. */
+/** One dash pattern for each line color in the style sheet. */
 export const dashes = ['', '9 4', '2 5', '12 4 2 4', '5 5', '1 7'] as const
 const narrowScreen = matchMedia('(max-width: 46rem)')
 const lettersMax = { wide: 19, narrow: 11 } as const
@@ -13,11 +13,11 @@ const lettersMax = { wide: 19, narrow: 11 } as const
 export function useNarrow(): boolean {
   const [isNarrow, setNarrow] = useState(narrowScreen.matches)
   useEffect(() => {
-    const tell = (): void => setNarrow(narrowScreen.matches)
-    // It may have changed since the first picture was drawn.
-    tell()
-    narrowScreen.addEventListener('change', tell)
-    return () => narrowScreen.removeEventListener('change', tell)
+    const update = (): void => setNarrow(narrowScreen.matches)
+    // The width may have changed since the first render.
+    update()
+    narrowScreen.addEventListener('change', update)
+    return () => narrowScreen.removeEventListener('change', update)
   }, [])
   return isNarrow
 }
@@ -33,13 +33,13 @@ export function Chart({
 }: {
   title: string
   lines: readonly ChartLine[]
-  /** The top of the scale at the least. */
+  /** Minimum upper bound of the value axis. */
   most?: number
   span: { readonly fromMs: number; readonly untilMs: number; readonly stepMs: number }
-  /** Moments with a mark below. */
+  /** Times to mark on the time axis. */
   marks?: readonly number[]
   text: (value: number) => string
-  /** Names for which there is room, so that charts below one another have one width. */
+  /** Labels to reserve space for, so that stacked charts have the same width. */
   beside?: readonly string[]
 }): Shown {
   const isNarrow = useNarrow()
@@ -57,7 +57,7 @@ export function Chart({
       class="chart"
       viewBox={`0 0 ${width} ${height}`}
       role="img"
-      aria-label={`${title}; the table below says the same`}
+      aria-label={`${title}; the table below contains the same data`}
     >
       {shape.values.map(({ value, y }) => (
         <>
@@ -94,7 +94,7 @@ export function Chart({
 const weekdays = ['Sun', 'Mon', 'Tue', 'Wed', 'Thu', 'Fri', 'Sat'] as const
 const monthsFromMs = 20 * 86_400_000
 
-/** `Mon 21`, `06:00` between two days, and `12-21` where there are many. */
+/** Formats a tick: `Mon 21` at midnight, `06:00` otherwise, and `12-21` for long ranges. */
 function dayText(
   epochMs: number,
   { fromMs, untilMs }: { readonly fromMs: number; readonly untilMs: number },

@@ -1,32 +1,32 @@
-// Where the sites of the federation stand in their picture: this one in the middle, or above the
-// others where there is little room. Numbers are pixels, so texts keep their size.
+// Lays out the federation map, with the local site in the center, or at the top on a narrow screen.
+// Coordinates are in pixels, so that text is not scaled.
 
-/** What the picture says of another site. Amounts are microcredits. */
+/** The data that the map shows for another site. Amounts are in microcredits. */
 export interface MapSite {
   readonly site: string
   /** Paid in the last 30 days, in both directions. */
   readonly traded: bigint
-  /** Positive: it owes us. */
+  /** Positive if the other site owes this site. */
   readonly balance: bigint
   readonly isLinked: boolean
 }
 
 export interface MapPlace<Row> {
   readonly row: Row
-  /** Where its name begins, or ends on the left side. */
+  /** Start of the label, or its end on the left side. */
   readonly x: number
   readonly y: number
   readonly side: 'left' | 'right'
   readonly line: string
   readonly width: number
-  /** Points to the one who is owed; '' where nothing is. */
+  /** Arrow that points to the creditor; '' if the balance is zero. */
   readonly arrow: string
 }
 
 export interface FederationMap<Row> {
   readonly width: number
   readonly height: number
-  /** The frame around the name of this site. */
+  /** The frame around the local site's name. */
   readonly own: {
     readonly x: number
     readonly y: number
@@ -34,7 +34,7 @@ export interface FederationMap<Row> {
     readonly height: number
   }
   readonly places: readonly MapPlace<Row>[]
-  /** Of the other sites that have no room. */
+  /** Number and position of the sites that are omitted for lack of space. */
   readonly others: { readonly count: number; readonly x: number; readonly y: number } | undefined
 }
 
@@ -44,12 +44,15 @@ const ownHeight = 32
 const [wide, narrow] = [900, 328] as const
 const [thinnest, thickest] = [1.5, 12] as const
 const arrow = { long: 9, half: 5 } as const
-/** Of a letter of a name, at most on average. */
+/** Upper estimate of the average character width. */
 const letterWidth = 8
-/** What is longer is cut in the picture; the table has it whole. */
+/** Longer names are truncated on the map. The table shows them in full. */
 export const nameMax = 30
 
-/** The largest sites by money, in the order of their names: they stay where they are. */
+/**
+ * Returns the sites with the largest trade volume, sorted by name so that their positions are
+ * stable.
+ */
 function largest<Row extends MapSite>(rows: readonly Row[]): readonly Row[] {
   const owed = ({ balance }: Row): bigint => (balance < 0n ? -balance : balance)
   const by = (a: bigint, b: bigint): number => (a === b ? 0 : a > b ? -1 : 1)
@@ -68,13 +71,13 @@ export function federationMap<Row extends MapSite>(
 ): FederationMap<Row> {
   const shown = largest(rows)
   const more = rows.length - shown.length
-  const most = shown.reduce((sum, { traded }) => (traded > sum ? traded : sum), 0n)
+  const maxTraded = shown.reduce((sum, { traded }) => (traded > sum ? traded : sum), 0n)
   const all = shown.length + (more > 0 ? 1 : 0)
   const left = isNarrow ? 0 : Math.floor(all / 2)
   const height = isNarrow ? rowHeight * (all + 1) : rowHeight * Math.max(2, all - left)
   const ownWidth = Math.min(ownName.length, nameMax) * letterWidth + 24
   const start = { x: isNarrow ? 16 : wide / 2, y: isNarrow ? rowHeight / 2 : height / 2 }
-  const placeAt = (at: number): Pick<MapPlace<Row>, 'x' | 'y' | 'side'> => {
+  const positionAt = (at: number): Pick<MapPlace<Row>, 'x' | 'y' | 'side'> => {
     if (isNarrow) return { x: 72, y: rowHeight * (at + 1.5), side: 'right' }
     const side = at < left ? 'left' : 'right'
     const [count, row] = side === 'left' ? [left, at] : [all - left, at - left]
@@ -85,16 +88,16 @@ export function federationMap<Row extends MapSite>(
     }
   }
   const places = shown.map((row, at): MapPlace<Row> => {
-    const place = placeAt(at)
+    const place = positionAt(at)
     const { x, y, side } = place
     const out = side === 'left' ? -1 : 1
     const end = x - out * 10
     const begin = start.x + (out * ownWidth) / 2
     const half = (begin + end) / 2
     const width =
-      most === 0n
+      maxTraded === 0n
         ? thinnest
-        : thinnest + ((thickest - thinnest) * Number((row.traded * 1_000n) / most)) / 1_000
+        : thinnest + ((thickest - thinnest) * Number((row.traded * 1_000n) / maxTraded)) / 1_000
     const points = row.balance === 0n ? 0 : row.balance < 0n ? out : -out
     return {
       row,
@@ -117,11 +120,11 @@ export function federationMap<Row extends MapSite>(
       width: ownWidth,
       height: ownHeight,
     },
-    others: more > 0 ? { count: more, ...placeAt(all - 1) } : undefined,
+    others: more > 0 ? { count: more, ...positionAt(all - 1) } : undefined,
   }
 }
 
-/** @param to 1: to the right, -1: to the left, 0: there is none */
+/** @param to 1 for right, -1 for left, 0 for no arrow */
 function arrowAt(x: number, y: number, to: number): string {
   return to === 0
     ? ''

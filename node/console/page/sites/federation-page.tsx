@@ -1,4 +1,4 @@
-// The federation as this site sees it: as a picture and as a table.
+// The Federation page: the other sites as a map and as a table.
 
 import type { TradeResponse } from '../../../http/api/console.ts'
 import type { OfferRow, PeerRow } from '../../../http/api/jobs.ts'
@@ -10,6 +10,7 @@ import { percentText } from '../shared/limits.ts'
 import { useAnswer } from '../shared/live.ts'
 import { linkTo, type PageProps } from '../shared/route.ts'
 import {
+  labeled,
   numberColumn,
   SortedTable,
   sumColumn,
@@ -27,18 +28,18 @@ import {
 } from './federation-rows.ts'
 import { Members } from './members-page.tsx'
 
-const lookEachMs = 10_000
-const tradeEachMs = 300_000
+const pollIntervalMs = 10_000
+const tradePollIntervalMs = 300_000
 
 export function Federation({ place, who }: PageProps): Shown {
   return place.words[1] === 'members' ? <Members who={who} /> : <Overview />
 }
 
 function Overview(): Shown {
-  const { value: peers, error } = useAnswer<readonly PeerRow[]>('v1/peers', lookEachMs)
-  const { value: offers } = useAnswer<readonly OfferRow[]>('v1/offers', lookEachMs)
-  const { value: ledger } = useAnswer<LedgerSummary>('v1/ledger', lookEachMs)
-  const { value: trade } = useAnswer<TradeResponse>('v1/view/trade', tradeEachMs)
+  const { value: peers, error } = useAnswer<readonly PeerRow[]>('v1/peers', pollIntervalMs)
+  const { value: offers } = useAnswer<readonly OfferRow[]>('v1/offers', pollIntervalMs)
+  const { value: ledger } = useAnswer<LedgerSummary>('v1/ledger', pollIntervalMs)
+  const { value: trade } = useAnswer<TradeResponse>('v1/view/trade', tradePollIntervalMs)
   if (error)
     return (
       <>
@@ -48,29 +49,22 @@ function Overview(): Shown {
     )
   if (!peers || !offers || !ledger) return <h1>Federation</h1>
   const rows = federationRows({ peers, offers, pairs: ledger.pairs, trade: trade?.rows ?? [] })
-  const dark = rows.filter(({ isLinked }) => !isLinked).length
+  const disconnected = rows.filter(({ isLinked }) => !isLinked).length
   return (
     <>
       <h1>Federation</h1>
       <p class="answer">
         {rows.length === 0
-          ? 'No other site is here yet.'
-          : dark === 0
-            ? `${ledger.site} reaches ${
-                rows.length === 1
-                  ? 'the other site'
-                  : rows.length === 2
-                    ? 'both other sites'
-                    : `all ${grouped(rows.length)} other sites`
-              }.`
-            : `${ledger.site} reaches ${grouped(rows.length - dark)} of ${plural(
-                rows.length,
-                'other site',
-              )}.`}
+          ? 'No other sites have joined yet.'
+          : disconnected === 0
+            ? `${ledger.site} is connected to ` +
+              `${rows.length === 1 ? 'the other site' : rows.length === 2 ? 'both other sites' : `all ${grouped(rows.length)} other sites`}.`
+            : `${ledger.site} is connected to ${grouped(rows.length - disconnected)} of ` +
+              `${plural(rows.length, 'other site')}.`}
       </p>
       {rows.length > 0 && (
         <>
-          <Picture own={ledger.site} rows={rows} />
+          <MapFigure own={ledger.site} rows={rows} />
           <SortedTable
             label="sites of the federation"
             columns={columns}
@@ -82,7 +76,7 @@ function Overview(): Shown {
       )}
       <div class="foot">
         <a href={linkTo('federation/members')}>members and invitations</a>
-        <Command words="gridnode peers" />
+        <Command line="gridnode peers" />
       </div>
     </>
   )
@@ -91,14 +85,14 @@ function Overview(): Shown {
 const short = (name: string): string =>
   name.length <= nameMax ? name : `${name.slice(0, nameMax - 1)}…`
 
-function Picture({ own, rows }: { own: string; rows: readonly FederationRow[] }): Shown {
+function MapFigure({ own, rows }: { own: string; rows: readonly FederationRow[] }): Shown {
   const { width, height, own: frame, places, others } = federationMap(own, rows, useNarrow())
   return (
     <figure class="federation">
       <svg
         viewBox={`0 0 ${width} ${height}`}
         role="group"
-        aria-label={`${own} and the sites around it; the table below says the same`}
+        aria-label={`map of ${own} and its peers; the table below contains the same data`}
       >
         {places.map((one) => (
           <Link key={`line ${one.row.site}`} place={one} />
@@ -129,8 +123,8 @@ function Picture({ own, rows }: { own: string; rows: readonly FederationRow[] })
         )}
       </svg>
       <figcaption class="note">
-        The wider a line, the more work was charged in the last 30 days. An arrow points to who is
-        owed. A dashed line: no link.
+        Line width shows the amount charged in the last 30 days. Arrows point to the creditor. A
+        dashed line means not connected.
       </figcaption>
     </figure>
   )
@@ -172,11 +166,11 @@ const barWidth = 60
 function Limit({ row: { limit } }: { row: FederationRow }): Shown | string {
   if (!limit) return 'no credit'
   const { percent, who, used, limit: most } = limit
-  const words = `${who === 'we' ? 'we owe and hold' : 'they owe and hold'} ${credits(
-    String(used),
-  )} of ${credits(String(most))} cr`
+  const description =
+    `${who === 'we' ? 'we owe' : 'they owe'} ${credits(String(used))} of ` +
+    `${credits(String(most))} cr, including reserved credit`
   return (
-    <span title={words}>
+    <span title={description}>
       <svg class="progress" width={barWidth} height="8" aria-hidden="true">
         <rect class="rest" width={barWidth} height="8" />
         <rect
@@ -186,7 +180,7 @@ function Limit({ row: { limit } }: { row: FederationRow }): Shown | string {
         />
       </svg>
       {percentText(limit)}
-      <span class="unseen"> ({words})</span>
+      <span class="unseen"> ({description})</span>
     </span>
   )
 }
@@ -211,11 +205,14 @@ const columns: readonly SortedColumn<FederationRow>[] = [
     ({ coresFree }) => coresFree,
     ({ coresFree }) => (coresFree === undefined ? '?' : grouped(coresFree)),
   ),
-  numberColumn(
-    'core-hour now',
-    ({ asks }) => (asks === undefined ? undefined : BigInt(asks)),
-    ({ asks }) => (asks === undefined ? '?' : <Money amount={asks} />),
-    'credits',
+  labeled(
+    'current price',
+    numberColumn(
+      'core-hour now',
+      ({ asks }) => (asks === undefined ? undefined : BigInt(asks)),
+      ({ asks }) => (asks === undefined ? '?' : <Money amount={asks} />),
+      'credits',
+    ),
   ),
   sumColumn('charged in 30 days', ({ traded }) => traded),
   sumColumn('we owe', ({ balance }) => -balance),

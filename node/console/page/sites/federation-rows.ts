@@ -1,5 +1,5 @@
-// What this site sees of another one, put together from the answers about links, offers, accounts
-// and payments; and its words.
+// Combines the peer, offer, account and trade data of each site into one row, and formats its
+// fields.
 
 import { formatDuration } from '../../../../protocol/base/units.ts'
 import type { TradeRow } from '../../../http/api/console.ts'
@@ -12,11 +12,11 @@ import type { MapSite } from './federation-map.ts'
 export interface FederationRow extends MapSite {
   readonly peer: PeerRow
   readonly trade: TradeRow | undefined
-  /** Undefined: it has offered nothing lately. */
+  /** Undefined if the site has no recent offer. */
   readonly coresFree: number | undefined
-  /** Microcredits for a core-hour; undefined as above. */
+  /** Price per core-hour in microcredits; undefined if the site has no recent offer. */
   readonly asks: string | undefined
-  /** The fuller one of both limits; undefined: neither may owe the other anything. */
+  /** The more heavily used of the two credit limits; undefined if both limits are zero. */
   readonly limit: LimitUse | undefined
 }
 
@@ -61,7 +61,7 @@ export function federationRows({
     .toSorted((a, b) => (a.site < b.site ? -1 : 1))
 }
 
-/** What is owed and held, of what may be owed. */
+/** Returns the usage (owed plus reserved) of the more heavily used credit limit. */
 export function limitUse(pair: LedgerSummary['pairs'][number]): LimitUse | undefined {
   const uses = (
     [
@@ -74,17 +74,17 @@ export function limitUse(pair: LedgerSummary['pairs'][number]): LimitUse | undef
   return uses.toSorted((a, b) => b.percent - a.percent)[0]
 }
 
-/** `104 free`, `full`, `no link` */
+/** Describes a site's capacity, such as `104 free`, `full` or `not connected`. */
 export function roomText({ isLinked, coresFree }: FederationRow): string {
-  if (!isLinked) return 'no link'
+  if (!isLinked) return 'not connected'
   return coresFree === undefined
-    ? 'offers nothing'
+    ? 'no offer'
     : coresFree === 0
       ? 'full'
       : `${grouped(coresFree)} free`
 }
 
-/** `we owe 88.60`; '' when nobody owes anything. */
+/** Describes the balance, such as `we owe 88.60`; '' if it is zero. */
 export function debtText({ balance }: Pick<FederationRow, 'balance'>): string {
   if (balance === 0n) return ''
   return balance < 0n
@@ -92,22 +92,21 @@ export function debtText({ balance }: Pick<FederationRow, 'balance'>): string {
     : `owes us ${hundredths(String(balance))}`
 }
 
-/** Why there is no link, or what else is wrong; '' when all is well. */
+/** Describes why a site is not connected, or any other problem; '' if there is none. */
 export function troubleText({ peer }: Pick<FederationRow, 'peer'>): string {
-  if (peer.frozen) return 'There is proof that it lied; it gets no new credit.'
+  if (peer.frozen) return 'There is evidence of misbehavior; it receives no new credit.'
   if (peer.problem) return sentence(peer.problem.text)
   if (peer.state !== 'down') return ''
-  const heard =
+  const lastSeen =
     peer.offerAgeSeconds === undefined
-      ? 'Not heard since this node has started.'
-      : `Not heard for ${formatDuration(minutes(peer.offerAgeSeconds))}.`
+      ? 'Not seen since the daemon started.'
+      : `Last seen ${formatDuration(minutes(peer.offerAgeSeconds))} ago.`
   const port = peer.addresses.map((address) => /\/tcp\/(\d+)/.exec(address)?.[1]).find(Boolean)
-  return `${heard} ${
-    port === undefined
-      ? 'It has told no address: it has to call this site.'
-      : `Does its node run, and is its port ${port} open?`
-  }`
+  return (
+    `${lastSeen} ` +
+    `${port === undefined ? 'It has no known address, so it must connect to this site.' : `Check that its daemon is running and its port ${port} is open.`}`
+  )
 }
 
-/** They do not jump while one reads. */
+/** Rounds down to minutes so that the display does not change every second. */
 const minutes = (seconds: number): number => (seconds < 60 ? seconds : seconds - (seconds % 60))

@@ -1,5 +1,4 @@
-// How the sites were in the last days: what they asked, how busy they were and, of this one, which
-// calls it has won.
+// Price and load history of sites, and the local site's bid win rate.
 
 import { useState } from 'preact/hooks'
 import type {
@@ -29,42 +28,42 @@ import {
 import { boundsOf, Spark } from './sparkline.tsx'
 
 const dayMs = 86_400_000
-const lookEachMs = 300_000
-/** Of new prices the newest are named. */
+const pollIntervalMs = 300_000
+/** Maximum number of recent tariff changes listed. */
 const tariffsNamed = 6
-/** Calls are rare: so many steps are put together. */
+/** Calls for bids are infrequent, so this many steps are aggregated. */
 const callSteps = 12
 
-interface Figure {
+interface Metric {
   readonly title: string
   value(point: HistoryPoint): number
   text(point: HistoryPoint): string
 }
 
-const busy: Figure = {
+const busy: Metric = {
   title: 'cores busy',
   value: ({ loadPermille }) => loadPermille,
   text: ({ loadPermille }) => `${Math.round(loadPermille / 10)} %`,
 }
-const asked: Figure = {
-  title: 'asked for a core-hour',
+const price: Metric = {
+  title: 'price per core-hour',
   value: ({ coreHour }) => Number(coreHour),
   text: ({ coreHour }) => `${hundredths(coreHour)} cr`,
 }
-const free: Figure = {
+const free: Metric = {
   title: 'cores free',
   value: ({ coresFree }) => coresFree,
   text: ({ coresFree }) => grouped(coresFree),
 }
 
-/** On the page of a site; of this one when none is named. */
+/** The history section of a site's page. The default is the local site. */
 export function LastDays({ site = '' }: { site?: string }): Shown {
   const [nowMs] = useState(Date.now())
   const [days, setDays] = useState<number>(spans[0])
   const fromMs = nowMs - days * dayMs
   const { value } = useAnswer<HistoryResponse>(
     withQuery('v1/view/history', { site, from: fromMs }),
-    lookEachMs,
+    pollIntervalMs,
   )
   const isKnown = value && value.points.length > 1
   return (
@@ -84,8 +83,8 @@ export function LastDays({ site = '' }: { site?: string }): Shown {
         ))}
       </p>
       {isKnown &&
-        [busy, free, asked].map((figure) => (
-          <FigureOf key={figure.title} figure={figure} answer={value} fromMs={fromMs} />
+        [busy, free, price].map((metric) => (
+          <MetricChart key={metric.title} metric={metric} response={value} fromMs={fromMs} />
         ))}
       {isKnown && (
         <p class="note ends">
@@ -94,23 +93,23 @@ export function LastDays({ site = '' }: { site?: string }): Shown {
       )}
       {value && !isKnown && (
         <p class="note">
-          Nothing is known of that time yet: price and load are written down every five minutes.
+          No data for this period yet. Price and load are recorded every five minutes.
         </p>
       )}
     </section>
   )
 }
 
-function FigureOf({
-  figure,
-  answer: { points, stepSeconds },
+function MetricChart({
+  metric,
+  response: { points, stepSeconds },
   fromMs,
 }: {
-  figure: Figure
-  answer: HistoryResponse
+  metric: Metric
+  response: HistoryResponse
   fromMs: number
 }): Shown {
-  const { title, value, text } = figure
+  const { title, value, text } = metric
   const [least, most] = boundsOf(points, value)
   const at = (point: HistoryPoint): string => `${text(point)} at ${clockText(point.epochMs)}`
   return (
@@ -128,15 +127,15 @@ function FigureOf({
         isFitted
       />
       <p class="note">
-        {text(least) === text(most) ? 'always the same' : `${text(least)} to ${text(most)}`}
+        {text(least) === text(most) ? 'constant' : `${text(least)} to ${text(most)}`}
       </p>
     </figure>
   )
 }
 
-/** By itself: several sites side by side. */
+/** The history page, which compares several sites. */
 export function History({ query }: Pick<PageProps['place'], 'query'>): Shown {
-  const { value: offers, error } = useAnswer<readonly OfferRow[]>('v1/offers', lookEachMs)
+  const { value: offers, error } = useAnswer<readonly OfferRow[]>('v1/offers', pollIntervalMs)
   const days = spans.find((one) => String(one) === query.get('days')) ?? spans[0]
   const shown = offers && sitesShown(offers, query)
   const choose = (event: Event): void => {
@@ -151,7 +150,7 @@ export function History({ query }: Pick<PageProps['place'], 'query'>): Shown {
     <>
       <h1>Prices and load</h1>
       <div class="bar">
-        <nav class="tabs" aria-label="time">
+        <nav class="tabs" aria-label="period">
           {spans.map((one) => (
             <a
               href={linkTo('site/history', { days: one, sites: query.get('sites') ?? undefined })}
@@ -166,7 +165,7 @@ export function History({ query }: Pick<PageProps['place'], 'query'>): Shown {
       {offers && offers.length > 1 && (
         <details class="columns">
           <summary>
-            {shown?.length} of {offers.length} sites: choose
+            {shown?.length} of {offers.length} sites selected
           </summary>
           <form>
             <fieldset>
@@ -189,8 +188,8 @@ export function History({ query }: Pick<PageProps['place'], 'query'>): Shown {
       )}
       {shown && <Market sites={shown} days={days} us={offers.find(({ own }) => own)?.site ?? ''} />}
       <div class="foot">
-        <a href={linkTo('site')}>the site</a>
-        <Command words="gridnode offers" />
+        <a href={linkTo('site')}>site</a>
+        <Command line="gridnode offers" />
       </div>
     </>
   )
@@ -207,14 +206,14 @@ function Market({
 }): Shown {
   const { value, error } = useAnswer<MarketResponse>(
     withQuery('v1/view/market', { sites: sites.join(','), days }),
-    lookEachMs,
+    pollIntervalMs,
   )
   if (error) return <Refusal error={error} />
   if (!value) return <p class="empty">…</p>
   if (value.sites.every(({ points }) => points.length < 2)) {
     return (
       <p class="empty">
-        Nothing is known of that time yet. Load and price are written down every five minutes.
+        No data for this period yet. Price and load are recorded every five minutes.
       </p>
     )
   }
@@ -231,9 +230,9 @@ function Market({
   const calls = wonOfTen(own, callsMs)
   return (
     <>
-      <h2>Asked for a core-hour, in credits</h2>
+      <h2>Price per core-hour, in credits</h2>
       <Chart
-        title="asked for a core-hour"
+        title="price per core-hour"
         lines={linesOf(({ coreHour }) => Number(coreHour) / 1e6)}
         span={span}
         text={String}
@@ -242,8 +241,8 @@ function Market({
       {tariffs.length > 0 && <Tariffs rows={tariffs} />}
       <AsTable
         {...table}
-        label="asked for a core-hour"
-        value={asked.value}
+        label="price per core-hour"
+        value={price.value}
         cell={(amount: number) => <Money amount={String(Math.round(amount))} />}
       />
       <h2>Cores busy</h2>
@@ -260,16 +259,16 @@ function Market({
         value={busy.value}
         cell={(permille: number) => `${Math.round(permille / 10)} %`}
       />
-      <h2>Calls won by {plain(us)}, of 10 that it bid for</h2>
+      <h2>Bids won by {plain(us)}, out of 10</h2>
       {calls.length === 0 ? (
         <p class="empty">
-          No call of another site was decided in this time:<code>gridnode bids</code> has the last
-          ones.
+          No bid was won or lost in this period. For recent bids, run <code>gridnode bids</code> on
+          the command line.
         </p>
       ) : (
         <>
           <Chart
-            title="calls won"
+            title="bids won"
             most={10}
             lines={[{ name: us, points: calls }]}
             beside={value.sites.map(({ site }) => site)}
@@ -277,9 +276,9 @@ function Market({
             text={String}
           />
           <details>
-            <summary>as a table</summary>
+            <summary>show as table</summary>
             <Table
-              label="calls won"
+              label="bids won"
               columns={callColumns}
               rows={calls.toReversed()}
               keyOf={({ epochMs }: ChartPoint) => epochMs}
@@ -293,7 +292,7 @@ function Market({
           class="plain"
           onClick={() => saveCsv(marketCsv(value, us), `prices-${days}-days.csv`)}
         >
-          Save as CSV
+          Download CSV
         </button>
       </p>
     </>
@@ -301,15 +300,15 @@ function Market({
 }
 
 const callColumns: readonly Column<ChartPoint>[] = [
-  { title: 'around', cell: ({ epochMs }) => wholeDate(epochMs).slice(0, 16) },
-  { title: 'won of 10', number: true, cell: ({ value }) => value.toFixed(1) },
+  { title: 'time', cell: ({ epochMs }) => wholeDate(epochMs).slice(0, 16) },
+  { title: 'won, out of 10', number: true, cell: ({ value }) => value.toFixed(1) },
 ]
 
 function Tariffs({ rows }: { rows: readonly TariffRow[] }): Shown {
   const named = rows.slice(-tariffsNamed).toReversed()
   return (
     <p class="note">
-      ▲ new prices:{' '}
+      ▲ price changes:{' '}
       {named.map(({ site, epochMs, index }, at) => (
         <>
           {at > 0 && ' · '}
@@ -317,7 +316,7 @@ function Tariffs({ rows }: { rows: readonly TariffRow[] }): Shown {
           <a href={linkTo(`ledger/${index}`)}>ledger entry {index}</a>)
         </>
       ))}
-      {rows.length > named.length && ` · and ${rows.length - named.length} before`}
+      {rows.length > named.length && ` · and ${rows.length - named.length} earlier`}
     </p>
   )
 }
@@ -352,7 +351,7 @@ function AsTable({
   ]
   return (
     <details onToggle={(event: Event) => setOpen((event.target as HTMLDetailsElement).open)}>
-      <summary>as a table</summary>
+      <summary>show as table</summary>
       {isOpen && (
         <Table
           label={label}

@@ -1,9 +1,9 @@
-// The path of a line through the points of a history, for an SVG of `width` by `height`.
+// Builds the SVG path of a sparkline of size `width` by `height`.
 
 export const width = 600
 export const height = 60
 
-/** Where the node was down the line has a gap. */
+/** Returns a path with gaps where samples are missing, such as while the daemon was down. */
 export function pathOf<Point extends { readonly epochMs: number }>(
   points: readonly Point[],
   {
@@ -27,7 +27,7 @@ export function pathOf<Point extends { readonly epochMs: number }>(
     .map((point) => {
       const isNext = point.epochMs - before <= 2 * stepMs
       before = point.epochMs
-      // The line is wider than a point, and has to stay inside.
+      // A margin keeps the stroke inside the image.
       const x = 2 + ((point.epochMs - fromMs) / Math.max(1, untilMs - fromMs)) * (width - 4)
       const y = height - 2 - ((value(point) - least) / Math.max(1, most - least)) * (height - 4)
       return `${isNext ? 'L' : 'M'}${x.toFixed(1)} ${y.toFixed(1)}`

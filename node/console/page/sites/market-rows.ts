@@ -1,5 +1,5 @@
-// What the page about prices and load makes of its answer: which sites it shows, the lines, the
-// tables, and a file for a spreadsheet.
+// Prepares the data of the price and load page: the selected sites, chart lines, tables and CSV
+// export.
 
 import { csvText, type Cell } from '../../../../protocol/accounting/csv.ts'
 import type { HistoryPoint, MarketResponse, OwnPoint } from '../../../http/api/console.ts'
@@ -11,8 +11,8 @@ export const sitesMax = 6
 const [hourMs, dayMs] = [3_600_000, 86_400_000] as const
 
 /**
- * Those that the address names; without any this site and the largest others. `site` is one that
- * is compared with this one.
+ * Returns the sites named in the URL, or by default the local site and the largest others. The
+ * `site` parameter names one site to compare with the local site.
  */
 export function sitesShown(
   offers: readonly Pick<OfferRow, 'site' | 'own' | 'coresTotal'>[],
@@ -37,7 +37,7 @@ export function sitesShown(
   return [...new Set([...(own === undefined ? [] : [own]), ...others])]
 }
 
-/** Of ten calls of other sites how many this one has won; no point where none was decided. */
+/** Returns the bid win rate per step, out of 10. Steps without a decided call have no point. */
 export function wonOfTen(own: readonly OwnPoint[], stepMs: number): readonly ChartPoint[] {
   return [...Map.groupBy(own, ({ epochMs }) => Math.floor(epochMs / stepMs) * stepMs)].flatMap(
     ([epochMs, within]) => {
@@ -53,11 +53,13 @@ export function wonOfTen(own: readonly OwnPoint[], stepMs: number): readonly Cha
 
 export interface MarketRow {
   readonly epochMs: number
-  /** In the order of the sites; undefined: nothing is known. */
+  /** One value per site, in order; undefined if there is no data. */
   readonly values: readonly (number | undefined)[]
 }
 
-/** The newest first: means of hours in two days, else of days, by the reader's clock. */
+/**
+ * Returns hourly means for up to two days and daily means otherwise, in local time, newest first.
+ */
 export function marketRows(
   sites: MarketResponse['sites'],
   days: number,
@@ -80,7 +82,7 @@ export function marketRows(
   return [...rows].toSorted(([a], [b]) => b - a).map(([epochMs, values]) => ({ epochMs, values }))
 }
 
-/** Every point that is shown. Calls are those that this site has bid for. */
+/** Exports all displayed points as CSV. Call counts cover the calls that this site bid on. */
 export function marketCsv(
   { sites, own }: Pick<MarketResponse, 'sites' | 'own'>,
   us: string,

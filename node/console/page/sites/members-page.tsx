@@ -1,5 +1,5 @@
-// Who belongs to the federation: where each site is, who admitted it and when. An administrator can
-// invite another one.
+// The Members page: each site's addresses, the site that admitted it, and when. Administrators can
+// create invitations.
 
 import { useState } from 'preact/hooks'
 import type { SessionResponse, TradeResponse } from '../../../http/api/console.ts'
@@ -14,9 +14,9 @@ import { ask, Refused } from '../shared/session.ts'
 import { SortedTable, textColumn, type SortedColumn } from '../shared/sorted-table.tsx'
 import { membersWords, versionOf } from './site-text.ts'
 
-const lookEachMs = 30_000
-const tradeEachMs = 300_000
-/** For how long an invitation may be good, in seconds. */
+const pollIntervalMs = 30_000
+const tradePollIntervalMs = 300_000
+/** Validity periods of an invitation, in seconds. */
 const validFor = { 'an hour': 3_600, 'a day': 86_400, 'a week': 604_800 } as const
 
 interface MemberRow extends PeerRow {
@@ -25,9 +25,9 @@ interface MemberRow extends PeerRow {
 }
 
 export function Members({ who }: { who: SessionResponse }): Shown {
-  const { value: peers, error } = useAnswer<readonly PeerRow[]>('v1/peers', lookEachMs)
-  const { value: offers } = useAnswer<readonly OfferRow[]>('v1/offers', lookEachMs)
-  const { value: trade } = useAnswer<TradeResponse>('v1/view/trade', tradeEachMs)
+  const { value: peers, error } = useAnswer<readonly PeerRow[]>('v1/peers', pollIntervalMs)
+  const { value: offers } = useAnswer<readonly OfferRow[]>('v1/offers', pollIntervalMs)
+  const { value: trade } = useAnswer<TradeResponse>('v1/view/trade', tradePollIntervalMs)
   if (error)
     return (
       <>
@@ -50,7 +50,7 @@ export function Members({ who }: { who: SessionResponse }): Shown {
       <h1>Members</h1>
       {rows &&
         (rows.length === 0 ? (
-          <p class="empty">This site is alone. Whoever joins by an invitation stands here.</p>
+          <p class="empty">No other members yet. Sites that join by invitation are listed here.</p>
         ) : (
           <>
             <p class="answer">{offers && membersWords(own && versionOf(own), rows)}</p>
@@ -65,8 +65,8 @@ export function Members({ who }: { who: SessionResponse }): Shown {
         ))}
       {who.isAdmin && <Invite />}
       <div class="foot">
-        <a href={linkTo('federation')}>the federation</a>
-        <Command words="gridnode peers --addresses" />
+        <a href={linkTo('federation')}>federation</a>
+        <Command line="gridnode peers --addresses" />
       </div>
     </>
   )
@@ -91,23 +91,23 @@ const columns: readonly SortedColumn<MemberRow>[] = [
     wide: true,
   },
   textColumn('admitted by', ({ admittedBy, site }) =>
-    admittedBy === '' || admittedBy === site ? 'it is the founder' : admittedBy,
+    admittedBy === '' || admittedBy === site ? 'founder' : admittedBy,
   ),
   textColumn('version', ({ version }) => plain(version)),
   textColumn('since', dayOf, (row) => dayOf(row) ?? '?'),
 ]
 
-/** The node keeps a hash of the token alone, so it is never shown again. */
+/** Creates an invitation. The daemon stores only a hash of the token, so it is shown only once. */
 function Invite(): Shown {
-  const [made, setMade] = useState<InviteResponse | Refused>()
+  const [invitation, setInvitation] = useState<InviteResponse | Refused>()
   const invite = (event: SubmitEvent): void => {
     event.preventDefault()
     const seconds = Number(new FormData(event.target as HTMLFormElement).get('valid'))
     ask<InviteResponse>('v1/invites', { body: { valid_seconds: seconds } }).then(
-      setMade,
+      setInvitation,
       (error: unknown) =>
-        setMade(
-          error instanceof Refused ? error : new Refused('away', 'The site does not answer.'),
+        setInvitation(
+          error instanceof Refused ? error : new Refused('away', 'The site is not responding.'),
         ),
     )
   }
@@ -116,31 +116,31 @@ function Invite(): Shown {
       <form class="choices" onSubmit={invite}>
         <button class="plain">Invite a site</button>
         <label>
-          good for{' '}
+          valid for{' '}
           <select name="valid">
-            {Object.entries(validFor).map(([words, seconds]) => (
+            {Object.entries(validFor).map(([label, seconds]) => (
               <option value={seconds} selected={seconds === 86_400}>
-                {words}
+                {label}
               </option>
             ))}
           </select>
         </label>
       </form>
       <div role="status">
-        {made && !(made instanceof Refused) && (
+        {invitation && !(invitation instanceof Refused) && (
           <>
             <p class="more">
-              Good for one site, until {clockText(made.expiresEpochMs)}. It is shown this once: send
-              it on a way that others cannot read. On the machine of the new site, after{' '}
+              Valid for one site until {clockText(invitation.expiresEpochMs)}. The token is shown
+              only once; send it over a secure channel. Run this at the new site, after{' '}
               <code>gridnode init</code>:
             </p>
             <p>
-              <Command words={`gridnode join ${made.token}`} />
+              <Command line={`gridnode join ${invitation.token}`} />
             </p>
           </>
         )}
       </div>
-      {made instanceof Refused && <Refusal error={made} />}
+      {invitation instanceof Refused && <Refusal error={invitation} />}
     </>
   )
 }

@@ -1,5 +1,5 @@
-// One site of the federation: what it has and says of itself, its price list, and how it was in the
-// last days.
+// The page of one site: its advertised resources and attributes, its price list, and its recent
+// history.
 
 import { guestsText, timesText, whoseText } from '../../../../protocol/accounting/price-list.ts'
 import { formatBytes, formatDuration, formatPermille } from '../../../../protocol/base/units.ts'
@@ -16,18 +16,21 @@ import { commandWord } from '../shared/shell-quote.ts'
 import { promisesText, stateWord } from './site-text.ts'
 
 const LastDays = later('LastDays', () => import('./history-page.tsx'))
-const lookEachMs = 10_000
-/** A price list changes with the config, and what is asked with the load. */
-const pricesEachMs = 60_000
+const pollIntervalMs = 10_000
+/** The price list changes only with the configuration; the current price changes with the load. */
+const pricesPollIntervalMs = 60_000
 
 export function OneSite({ name }: { name: string }): Shown {
-  const { value: offers, error } = useAnswer<readonly OfferRow[]>('v1/offers', lookEachMs)
+  const { value: offers, error } = useAnswer<readonly OfferRow[]>('v1/offers', pollIntervalMs)
   const { value: prices } = useAnswer<PricesResponse>(
     withQuery('v1/prices', { site: name }),
-    pricesEachMs,
+    pricesPollIntervalMs,
   )
-  const { value: promises } = useAnswer<readonly PromisesRow[]>('v1/view/promises', pricesEachMs)
-  const kept = promises?.find(({ site }) => site === name)
+  const { value: promises } = useAnswer<readonly PromisesRow[]>(
+    'v1/view/promises',
+    pricesPollIntervalMs,
+  )
+  const reliability = promises?.find(({ site }) => site === name)
   const title = <h1>{plain(name)}</h1>
   if (error)
     return (
@@ -42,21 +45,21 @@ export function OneSite({ name }: { name: string }): Shown {
     return (
       <>
         {title}
-        <p class="empty">No offer of a site with this name is known.</p>
+        <p class="empty">No offer is known from a site with this name.</p>
         <div class="foot">
           <a href={linkTo('sites')}>all sites</a>
         </div>
       </>
     )
   }
-  const asked = `${credits(offer.askedCoreHour)} cr a core-hour`
+  const price = `${credits(offer.askedCoreHour)} cr per core-hour`
   return (
     <>
       {title}
       <p class="answer">
-        {stateOf(offer)}. {offer.own ? 'Other sites pay' : 'You pay'} {asked} now.
+        {stateOf(offer)}. {offer.own ? 'Other sites pay' : 'You pay'} {price} now.
       </p>
-      {kept && <p>{promisesText(kept)}</p>}
+      {reliability && <p>{promisesText(reliability)}</p>}
       {prices && (
         <>
           <h2>Price list</h2>
@@ -70,7 +73,7 @@ export function OneSite({ name }: { name: string }): Shown {
         </>
       )}
       <LastDays site={offer.own ? '' : name} />
-      <h2>What it says of itself</h2>
+      <h2>Advertised resources</h2>
       <dl class="figures">
         {factsOf(offer).map(([what, text]) => (
           <div>
@@ -81,30 +84,28 @@ export function OneSite({ name }: { name: string }): Shown {
       </dl>
       <div class="foot">
         <a href={linkTo('sites')}>all sites</a>
-        <Command words={`gridnode prices ${commandWord(name)}`} />
-        {!offer.own && <Command words={`gridnode reputation ${commandWord(name)}`} />}
+        <Command line={`gridnode prices ${commandWord(name)}`} />
+        {!offer.own && <Command line={`gridnode reputation ${commandWord(name)}`} />}
       </div>
     </>
   )
 }
 
 function stateOf(offer: OfferRow): string {
-  const word = stateWord(offer)
+  const status = stateWord(offer)
   const isReachable = !offer.frozen && (offer.own || offer.up)
-  if (isReachable && offer.guestsFromEpochMs !== undefined) return `It takes tasks ${word}`
-  if (word !== undefined) return `It is ${word}`
-  return offer.coresFree === 0
-    ? 'No core is free now'
-    : `${plural(offer.coresFree, 'core')} free now`
+  if (isReachable && offer.guestsFromEpochMs !== undefined) return `Accepts tasks ${status}`
+  if (status !== undefined) return `The site is ${status}`
+  return offer.coresFree === 0 ? 'No cores are free' : `${plural(offer.coresFree, 'core')} free now`
 }
 
 function factsOf(offer: OfferRow): readonly (readonly [string, string])[] {
   return [
-    ['cores', `${grouped(offer.coresTotal)}, ${grouped(offer.coresPerTaskMax)} for one task`],
+    ['cores', `${grouped(offer.coresTotal)}, at most ${grouped(offer.coresPerTaskMax)} per task`],
     ['memory', formatBytes(offer.memoryMibTotal * 2 ** 20)],
-    ['tasks', `${grouped(offer.tasksRunning)} running, ${grouped(offer.tasksQueued)} waiting`],
+    ['tasks', `${grouped(offer.tasksRunning)} running, ${grouped(offer.tasksQueued)} pending`],
     ['speed', `${formatPermille(offer.speedPermille)}x`],
-    ['longest task', formatDuration(offer.walltimeSecondsMax)],
+    ['max walltime', formatDuration(offer.walltimeSecondsMax)],
     ['scheduler', plain(offer.scheduler)],
     ...Object.entries(offer.attributes).map(([name, value]) =>
       attributeText(name, plain(String(value))),
@@ -114,15 +115,15 @@ function factsOf(offer: OfferRow): readonly (readonly [string, string])[] {
 
 const attributeNames: Readonly<Record<string, string>> = {
   memory_kept_by: 'memory limited by',
-  processes_per_task_max: 'processes of a task, at most',
-  open_files_max: 'open files, at most',
-  file_mib_max: 'largest file',
-  connectivity_out: 'tasks reach the network',
-  os: 'system',
-  cpu_model: 'processor',
+  processes_per_task_max: 'max processes per task',
+  open_files_max: 'max open files',
+  file_mib_max: 'max file size',
+  connectivity_out: 'outbound network access',
+  os: 'operating system',
+  cpu_model: 'CPU model',
 }
 
-/** Some have names that only expressions need. */
+/** Returns a readable label and value for an attribute, whose name is designed for expressions. */
 function attributeText(name: string, value: string): readonly [string, string] {
   const number = /^\d{1,12}$/.test(value) ? Number(value) : undefined
   const text =
@@ -138,16 +139,16 @@ function attributeText(name: string, value: string): readonly [string, string] {
   return [attributeNames[name] ?? plain(name.replaceAll('_', ' ')), text]
 }
 
-/** As `gridnode prices` says it below its table. */
+/** Returns the notes that `gridnode prices` prints below its table. */
 function notesOf(prices: PricesResponse): string {
-  const first = prices.rows.length > 1 ? 'the first row that matches counts' : ''
+  const first = prices.rows.length > 1 ? 'the first matching row applies' : ''
   return [first, guestsText(prices)].filter((note) => note !== '').join('; ')
 }
 
 const columns: readonly Column<PriceRowResponse>[] = [
   { title: 'row', cell: ({ name }) => <b>{plain(name)}</b> },
-  { title: 'when', cell: ({ hours }) => plain(hours.join(', ')) || 'always' },
-  { title: 'for', cell: (row) => plain(whoseText(row)) },
+  { title: 'hours', cell: ({ hours }) => plain(hours.join(', ')) || 'always' },
+  { title: 'applies to', cell: (row) => plain(whoseText(row)) },
   { title: 'task', number: true, cell: ({ task }) => <Money amount={task} /> },
   {
     title: 'core-hour',
@@ -157,7 +158,7 @@ const columns: readonly Column<PriceRowResponse>[] = [
   { title: 'GiB-hour', number: true, cell: ({ gibHour }) => <Money amount={gibHour} /> },
   { title: 'GPU-hour', number: true, cell: ({ gpuHour }) => <Money amount={gpuHour} /> },
   {
-    title: 'up to',
+    title: 'max factor',
     wide: true,
     cell: ({ factorPermilleMax }) => timesText(factorPermilleMax),
   },

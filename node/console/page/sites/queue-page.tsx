@@ -1,4 +1,5 @@
-// Jobs of this site that wait for a place: which goes next, by what points, and when.
+// The Queue page: this site's pending jobs in scheduling order, with their priority points and
+// expected start.
 
 import type { QueuePage, QueueRow } from '../../../http/api/console.ts'
 import { Command, Refusal } from '../shared/components.tsx'
@@ -7,6 +8,7 @@ import type { Shown } from '../shared/html.ts'
 import { useAnswer } from '../shared/live.ts'
 import { linkTo } from '../shared/route.ts'
 import {
+  labeled,
   numberColumn,
   SortedTable,
   textColumn,
@@ -16,10 +18,10 @@ import { useNarrow } from './chart.tsx'
 import { queueCsv } from './site-files.ts'
 import { goesWhen, pointsText, queueWords } from './site-text.ts'
 
-const lookEachMs = 10_000
+const pollIntervalMs = 10_000
 
 export function Queue(): Shown {
-  const { value, error } = useAnswer<QueuePage>('v1/view/queue', lookEachMs)
+  const { value, error } = useAnswer<QueuePage>('v1/view/queue', pollIntervalMs)
   const isNarrow = useNarrow()
   if (error)
     return (
@@ -37,13 +39,13 @@ export function Queue(): Shown {
       <p class="answer">{queueWords(value)}</p>
       {rows.length > 0 && (
         <SortedTable
-          label="jobs that wait"
+          label="pending jobs"
           columns={
             isNarrow
-              ? [...short, ...(hasPoints ? [sumOfPoints] : []), goes]
+              ? [...short, ...(hasPoints ? [sumOfPoints] : []), startColumn]
               : hasPoints
-                ? [...before, ...points, goes]
-                : [...before, goes]
+                ? [...before, ...points, startColumn]
+                : [...before, startColumn]
           }
           rows={rows}
           keyOf={({ job }: Placed) => job}
@@ -53,13 +55,13 @@ export function Queue(): Shown {
       )}
       <p class="note more">
         {hasPoints
-          ? 'Points are those of the queue and the user, more for each hour of waiting, more or less ' +
-            'by the wish of the user (--priority), and less for what the user has used lately.'
-          : 'This site has no queues: the oldest job goes first.'}
+          ? "Points are the sum of the queue's and the user's points, a bonus for each hour of " +
+            "waiting and the job's --priority, minus the user's recent usage."
+          : 'This site has no queues: jobs are scheduled oldest first.'}
       </p>
       <div class="foot">
-        <a href={linkTo('site')}>the site</a>
-        <Command words="gridnode status --all-users" />
+        <a href={linkTo('site')}>site</a>
+        <Command line="gridnode status --all-users" />
       </div>
     </>
   )
@@ -96,6 +98,7 @@ const before: readonly Column[] = [
       (row) => row.place,
       (row) => row.place,
     ),
+    title: 'position',
     isDescending: false,
   },
   textColumn(
@@ -115,17 +118,18 @@ const part = (title: string, name: Part): Column =>
     'points',
   )
 
+/** The first argument of `part` names the column in the URL, so it stays when the label changes. */
 const points: readonly Column[] = [
   textColumn('queue', ({ queue }) => queue),
   total,
   part('= queue', 'queue'),
   part('+ user', 'owner'),
-  part('+ waited', 'waited'),
-  part('+ wish', 'priority'),
-  part('− used', 'used'),
+  labeled('+ age', part('waited', 'waited')),
+  labeled('+ priority', part('wish', 'priority')),
+  labeled('− usage', part('used', 'used')),
 ]
 
-/** For a phone, where each column is a line. */
+/** Fewer columns for a phone, where each column takes a line. */
 const short: readonly Column[] = [
   textColumn(
     'job',
@@ -146,4 +150,4 @@ const short: readonly Column[] = [
 
 const sumOfPoints: Column = { ...total, cell: (row) => pointsText(row) }
 
-const goes: Column = { ...textColumn('goes when', goesWhen), wide: true }
+const startColumn: Column = { ...textColumn('goes when', goesWhen), title: 'start', wide: true }

@@ -1,5 +1,5 @@
-// What an administrator does for the whole site: takes it out of work and back, and has the config
-// read again. A drain says first what it means now.
+// Administrative actions for the site: drain, resume and reload the configuration. Drain previews
+// its effect before it asks for confirmation.
 
 import { useRef, useState } from 'preact/hooks'
 import type { DrainPreview } from '../../../http/api/console.ts'
@@ -11,66 +11,68 @@ import { ask, Refused } from '../shared/session.ts'
 import { drainWords, reloadWords } from './site-text.ts'
 
 export function SiteOrders({ isDrained }: { isDrained: boolean }): Shown {
-  const [said, setSaid] = useState<string | Refused>('')
+  const [outcome, setOutcome] = useState<string | Refused>('')
   const [preview, setPreview] = useState<DrainPreview>()
   const dialog = useRef<HTMLDialogElement>(null)
-  const give = (work: Promise<string>): void =>
-    void work.then(setSaid, (error: unknown) =>
-      setSaid(error instanceof Refused ? error : new Refused('away', 'The site does not answer.')),
+  const report = (work: Promise<string>): void =>
+    void work.then(setOutcome, (error: unknown) =>
+      setOutcome(
+        error instanceof Refused ? error : new Refused('away', 'The site is not responding.'),
+      ),
     )
-  const drain = (wanted: 0 | 1, reason = ''): void =>
-    give(
-      ask<{ readonly detail: string }>('v1/drain', { body: { drain: wanted, reason } }).then(
+  const drain = (state: 0 | 1, reason = ''): void =>
+    report(
+      ask<{ readonly detail: string }>('v1/drain', { body: { drain: state, reason } }).then(
         ({ detail }) => sentence(detail),
       ),
     )
-  const askFirst = (): void =>
-    give(
+  const showPreview = (): void =>
+    report(
       ask<DrainPreview>('v1/view/drain').then((found) => {
         setPreview(found)
         dialog.current?.showModal()
         return ''
       }),
     )
-  const sure = (event: SubmitEvent): void => {
-    const isMeant = (event.submitter as HTMLButtonElement | null)?.value === 'drain'
+  const confirm = (event: SubmitEvent): void => {
+    const isConfirmed = (event.submitter as HTMLButtonElement | null)?.value === 'drain'
     const reason = new FormData(event.target as HTMLFormElement).get('reason')
-    if (isMeant) drain(1, typeof reason === 'string' ? reason.trim() : '')
+    if (isConfirmed) drain(1, typeof reason === 'string' ? reason.trim() : '')
   }
   return (
     <>
-      <div class="orders" role="group" aria-label="orders for the site">
+      <div class="orders" role="group" aria-label="site actions">
         {isDrained ? (
           <button type="button" class="plain" onClick={() => drain(0)}>
-            Take it back into work
+            Resume
           </button>
         ) : (
-          <button type="button" class="plain" onClick={askFirst}>
+          <button type="button" class="plain" onClick={showPreview}>
             Drain…
           </button>
         )}
         <button
           type="button"
           class="plain"
-          onClick={() => give(ask<ReloadResponse>('v1/reload', { body: {} }).then(reloadWords))}
+          onClick={() => report(ask<ReloadResponse>('v1/reload', { body: {} }).then(reloadWords))}
         >
           Reload config
         </button>
         <span class="said" role="status">
-          {typeof said === 'string' ? plain(said) : ''}
+          {typeof outcome === 'string' ? plain(outcome) : ''}
         </span>
       </div>
-      {said instanceof Refused && <Refusal error={said} />}
+      {outcome instanceof Refused && <Refusal error={outcome} />}
       <dialog ref={dialog} aria-label="drain">
         {preview && (
-          <form method="dialog" onSubmit={sure}>
-            <h2>Take {preview.site} out of work?</h2>
+          <form method="dialog" onSubmit={confirm}>
+            <h2>Drain {preview.site}?</h2>
             {drainWords(preview).map((line) => (
               <p>{line}</p>
             ))}
             <p class="form">
               <label>
-                <span>why, for other operators</span>
+                <span>reason, shown to other administrators</span>
                 <input name="reason" maxlength={200} />
               </label>
             </p>
@@ -79,11 +81,11 @@ export function SiteOrders({ isDrained }: { isDrained: boolean }): Shown {
                 Drain {preview.site}
               </button>{' '}
               <button class="plain" value="">
-                Leave it
+                Close
               </button>
             </p>
             <p class="more">
-              <Command words="gridnode drain --reason TEXT" />
+              <Command line="gridnode drain --reason TEXT" />
             </p>
           </form>
         )}

@@ -1,4 +1,4 @@
-// The tables of an administrator as files for a spreadsheet. Times are UTC, as on the ledger.
+// Exports the administrator's tables as CSV. Times are in UTC, as in the ledger.
 
 import { csvText, type Cell } from '../../../../protocol/accounting/csv.ts'
 import type { ActRow, QueueRow } from '../../../http/api/console.ts'
@@ -13,7 +13,7 @@ export function actsCsv(rows: readonly ActRow[]): string {
   )
 }
 
-/** `place`: 1 goes next. */
+/** Exports the queue. `place` is the position; 1 is scheduled next. */
 export function queueCsv(rows: readonly (QueueRow & { readonly place: number })[]): string {
   return csvText(
     [

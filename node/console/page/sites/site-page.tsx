@@ -1,4 +1,4 @@
-// The site, for its administrator: is anything wrong, and what is to be done.
+// The Site page for administrators: health findings, suggested fixes and key metrics.
 
 import type { Finding, HealthCheck, HealthResponse } from '../../../http/api/health.ts'
 import type { NodeInfo, OfferRow, PeerRow } from '../../../http/api/jobs.ts'
@@ -12,7 +12,7 @@ import { SiteOrders } from './site-actions.tsx'
 import { Tiles } from './site-tiles.tsx'
 
 const History = later('History', () => import('./history-page.tsx'))
-const lookEachMs = 10_000
+const pollIntervalMs = 10_000
 const Queue = later('Queue', () => import('./queue-page.tsx'))
 
 export function Site({ place: { words, query } }: Pick<PageProps, 'place'>): Shown {
@@ -26,10 +26,10 @@ export function Site({ place: { words, query } }: Pick<PageProps, 'place'>): Sho
 }
 
 function Overview(): Shown {
-  const { value: health, error } = useAnswer<HealthResponse>('v1/health', lookEachMs)
-  const { value: info } = useAnswer<NodeInfo>('v1/info', lookEachMs)
-  const { value: offers } = useAnswer<readonly OfferRow[]>('v1/offers', lookEachMs)
-  const { value: peers } = useAnswer<readonly PeerRow[]>('v1/peers', lookEachMs)
+  const { value: health, error } = useAnswer<HealthResponse>('v1/health', pollIntervalMs)
+  const { value: info } = useAnswer<NodeInfo>('v1/info', pollIntervalMs)
+  const { value: offers } = useAnswer<readonly OfferRow[]>('v1/offers', pollIntervalMs)
+  const { value: peers } = useAnswer<readonly PeerRow[]>('v1/peers', pollIntervalMs)
   if (error)
     return (
       <>
@@ -40,7 +40,7 @@ function Overview(): Shown {
   if (!health) return <h1>Site</h1>
   const own = offers?.find((row) => row.own)
   const facts: (readonly [string, Inside])[] = [
-    ['sites in reach', `${health.peersUp} of ${health.peersKnown}`],
+    ['peers online', `${health.peersUp} of ${health.peersKnown}`],
   ]
   if (peers) {
     facts.push([
@@ -52,7 +52,7 @@ function Overview(): Shown {
     ])
   }
   if (info) {
-    facts.push(['version', info.version], ['runs for', <Ago at={info.startedEpochMs} />])
+    facts.push(['version', info.version], ['uptime', <Ago at={info.startedEpochMs} />])
   }
   return (
     <>
@@ -65,10 +65,7 @@ function Overview(): Shown {
       </ul>
       {health.holding && (
         <details>
-          <summary>
-            {plural(health.holding.length, 'check')}{' '}
-            {health.holding.length === 1 ? 'holds' : 'hold'}
-          </summary>
+          <summary>{plural(health.holding.length, 'check')} passed</summary>
           <p class="note">{health.holding.map((check) => check.replace('_', ' ')).join(', ')}</p>
         </details>
       )}
@@ -83,10 +80,10 @@ function Overview(): Shown {
         ))}
       </dl>
       <div class="foot">
-        <a href={linkTo('site/queue')}>the queue</a>
+        <a href={linkTo('site/queue')}>queue</a>
         <a href={linkTo('site/history')}>prices and load</a>
-        <a href={linkTo('acts')}>who has changed something</a>
-        <Command words="gridnode health" />
+        <a href={linkTo('acts')}>audit log</a>
+        <Command line="gridnode health" />
       </div>
     </>
   )
@@ -103,7 +100,7 @@ function Headline({ health: { state, findings } }: { health: HealthResponse }): 
     [
       ...(isDrained ? ['Drained'] : []),
       ...(problems > 0 ? [`${severity}: ${plural(problems, 'problem')}`] : []),
-    ].join('. ') || 'All is well here.'
+    ].join('. ') || 'No problems found.'
   return (
     <p class={`answer health ${shown}`} role="status">
       <span aria-hidden="true">{signs[shown]}</span> {text}
@@ -111,22 +108,22 @@ function Headline({ health: { state, findings } }: { health: HealthResponse }): 
   )
 }
 
-/** Where one sees more, or does it at once. */
-const pageOf: Partial<Record<HealthCheck, readonly [link: string, words: string]>> = {
-  credit_received: ['accounts', 'the accounts'],
-  credit_given: ['accounts', 'the accounts'],
-  claims: ['accounts', 'answer here'],
-  peer: ['federation', 'the federation'],
-  peer_down: ['federation', 'the federation'],
-  overdue: ['accounts', 'the accounts'],
-  alone: ['federation', 'the federation'],
-  evidence: ['ledger/evidence', 'the proofs'],
-  evidence_own: ['ledger/evidence', 'the proofs'],
+/** The page with details or actions for each check. */
+const pageOf: Partial<Record<HealthCheck, readonly [link: string, label: string]>> = {
+  credit_received: ['accounts', 'view accounts'],
+  credit_given: ['accounts', 'view accounts'],
+  claims: ['accounts', 'respond'],
+  peer: ['federation', 'view federation'],
+  peer_down: ['federation', 'view federation'],
+  overdue: ['accounts', 'view accounts'],
+  alone: ['federation', 'view federation'],
+  evidence: ['ledger/evidence', 'view evidence'],
+  evidence_own: ['ledger/evidence', 'view evidence'],
 }
 
 function FindingOf({ finding }: { finding: Finding }): Shown {
   const { check, severity, text, todo, sinceEpochMs } = finding
-  // Some trouble with a site is a claim that waits for an answer.
+  // Some findings about a peer are really a claim that awaits a response.
   const page = pageOf[todo === 'gridnode ledger open' ? 'claims' : check]
   const isCommand = /^gridnode [a-z]/.test(todo)
   return (
@@ -147,7 +144,7 @@ function FindingOf({ finding }: { finding: Finding }): Shown {
         )}
       </p>
       <p class="orders">
-        {isCommand ? <Command words={sentence(todo)} /> : sentence(todo)}
+        {isCommand ? <Command line={sentence(todo)} /> : sentence(todo)}
         {page && (
           <>
             {' '}
@@ -159,7 +156,7 @@ function FindingOf({ finding }: { finding: Finding }): Shown {
   )
 }
 
-/** `earned 1.20, spent 1.60 cr` */
+/** Formats two totals, such as `earned 1.20, spent 1.60 cr`. */
 function sumsText(
   [one, other]: readonly [string, string],
   amounts: readonly (readonly [bigint, bigint])[],

@@ -1,5 +1,5 @@
-// The words of the pages about sites: how they are, the command that lists them, and what an
-// administrator does for the whole site.
+// Formats the text of the site pages: site states, queue summaries, the results of administrative
+// actions, and the equivalent command.
 
 import type {
   DrainPreview,
@@ -31,31 +31,30 @@ export function drainWords({
     lastEndEpochMs === undefined
       ? ''
       : `, ${running === 1 ? '' : 'the last '}until ${clockText(lastEndEpochMs)} at the latest`
-  const goOn = (count: number): string => (count === 1 ? 'goes on' : 'go on')
+  const continues = (count: number): string => (count === 1 ? 'continues' : 'continue')
   return [
-    running === 0 ? 'No task runs here.' : `${plural(running, 'task')} ${goOn(running)}${until}.`,
+    running === 0
+      ? 'No tasks are running here.'
+      : `${plural(running, 'task')} ${continues(running)}${until}.`,
     ...(queued === 0
       ? []
-      : [`${plural(queued, 'task')} in the scheduler's queue ${goOn(queued)}, too.`]),
+      : [`${plural(queued, 'task')} in the scheduler's queue also ${continues(queued)}.`]),
     ...(waiting === 0
       ? []
       : [
-          `${plural(waiting, 'waiting task')} of your own users ${
-            waiting === 1 ? 'goes' : 'go'
-          } to other sites, or ${waiting === 1 ? 'waits' : 'wait'}.`,
+          `${plural(waiting, 'pending task')} of local users will run at other sites or stay ` +
+            'pending.',
         ]),
-    'Nothing new begins here. Your users can hand in jobs as before; they run elsewhere.',
+    'No new tasks start here. Users can still submit jobs, which run at other sites.',
   ]
 }
 
 export function reloadWords({ live, restart }: ReloadResponse): string {
   const parts = [
-    ...(live.length > 0 ? [`Counts now: ${live.join(', ')}.`] : []),
-    ...(restart.length > 0
-      ? [`Counts when the node is started again: ${restart.join(', ')}.`]
-      : []),
+    ...(live.length > 0 ? [`Applied: ${live.join(', ')}.`] : []),
+    ...(restart.length > 0 ? [`Takes effect after a restart: ${restart.join(', ')}.`] : []),
   ]
-  return parts.length === 0 ? 'Nothing has changed in the config.' : parts.join(' ')
+  return parts.length === 0 ? 'The configuration is unchanged.' : parts.join(' ')
 }
 
 /** @param where an expression; '' for all sites */
@@ -64,8 +63,8 @@ export function offersCommand(where: string): string {
 }
 
 /**
- * What keeps work from a site. One that is drained says that it takes tasks of no core, and so does
- * one that has guests later.
+ * Returns why a site accepts no work, if it does not. A drained site advertises 0 cores per task,
+ * as does one that accepts guest jobs only later.
  */
 export function stateWord({
   own,
@@ -80,12 +79,12 @@ export function stateWord({
   return coresPerTaskMax === 0 ? 'drained' : undefined
 }
 
-/** Of its gridnode. Sites tell it since 0.2.0. */
+/** Returns a site's gridnode version, which sites have advertised since 0.2.0. */
 export function versionOf({ attributes }: Pick<OfferRow, 'attributes'>): string {
   return String(attributes['gridnode_version'] ?? 'before 0.2.0')
 }
 
-/** How many they are, and who runs another version than this site. */
+/** Summarizes the number of members and which of them run a different version. */
 export function membersWords(
   own: string | undefined,
   others: readonly { readonly site: string; readonly version: string }[],
@@ -104,52 +103,53 @@ export function membersWords(
   }.`
 }
 
-/** `0.3 s`: how long a scheduler took. The unit stays with its number. */
+/** Formats a scheduler's response time, such as `0.3 s`, with a non-breaking space. */
 export function secondsText(seconds: number): string {
   const number =
     seconds < 0.1 ? '0.1' : seconds < 10 ? seconds.toFixed(1) : grouped(Math.ceil(seconds))
   return `${number}\u00a0s`
 }
 
-/** What there was since midnight, UTC, as the ledger counts its days. */
+/** Summarizes the activity since midnight UTC, when the ledger's day starts. */
 export function todayWords(today: Omit<TodayResponse, 'points'>): string {
   const { fromEpochMs, earned, spent, tasksOwn, tasksOfOthers, tasksLost } = today
   const midnight = clockText(fromEpochMs)
-  const here = midnight.endsWith('00:00') ? '' : `, ${midnight} here`
+  const here = midnight.endsWith('00:00') ? '' : `, ${midnight} local time`
   return [
     `(since 00:00 UTC${here}): earned ${hundredths(earned)}, spent ${hundredths(spent)} cr`,
-    `${plural(tasksOwn, 'task')} for us, ${grouped(tasksOfOthers)} for others`,
-    ...(tasksLost === 0 ? [] : [`${grouped(tasksLost)} lost with their hosts`]),
+    `${plural(tasksOwn, 'task')} for local users, ${grouped(tasksOfOthers)} for other sites`,
+    ...(tasksLost === 0 ? [] : [`${grouped(tasksLost)} lost at their hosts`]),
   ].join(' · ')
 }
 
-/** How much waits, and how much of it only for its hour. */
+/** Summarizes the pending jobs, and how many of them wait for their queue to open. */
 export function queueWords({ jobs, rows }: QueuePage): string {
-  if (jobs === 0) return 'No job waits for a place.'
+  if (jobs === 0) return 'No jobs are pending.'
   const tasks = rows.reduce((sum, row) => sum + row.tasks, 0)
   const closed = rows.filter(({ opensEpochMs }) => opensEpochMs !== undefined).length
   const within = rows.length < jobs ? ` in the first ${rows.length}` : ''
-  return `${plural(jobs, 'job')} ${jobs === 1 ? 'waits' : 'wait'} with ${plural(tasks, 'task')}${
-    within
-  }${closed === 0 ? '' : `, ${grouped(closed)} of the jobs until the queue opens`}.`
+  return (
+    `${plural(jobs, 'pending job')} with ` +
+    `${plural(tasks, 'task')}${within}${closed === 0 ? '' : `; ${plural(closed, 'job')} in a closed queue`}.`
+  )
 }
 
-/** What a job in the queue waits for. */
+/** Describes what a pending job is waiting for. */
 export function goesWhen({ note, queue, opensEpochMs }: QueueRow): string {
   return opensEpochMs === undefined
     ? sentence(note)
     : `${clockText(opensEpochMs)}, when queue ${plain(queue ?? '')} opens`
 }
 
-/** `640 = 200 user + 440 waited`: what counts nothing is left out. */
+/** Breaks down priority points, such as `640 = 200 user + 440 age`, omitting zero terms. */
 export function pointsText({ points = 0, parts }: QueueRow): string {
   if (!parts) return ''
   const { queue, owner, waited, priority, used } = parts
-  const sum = Object.entries({ queue, user: owner, waited, wish: priority, used: -used }).filter(
+  const sum = Object.entries({ queue, user: owner, age: waited, priority, usage: -used }).filter(
     ([, value]) => value !== 0,
   )
   const [only] = sum
-  // A sum of one number would say it twice.
+  // A sum with one term would repeat the number.
   if (only && sum.length === 1) return `${grouped(points)} (${only[0]})`
   const text = sum.map(
     ([name, value], at) =>
@@ -158,21 +158,22 @@ export function pointsText({ points = 0, parts }: QueueRow): string {
   return `${grouped(points)}${text.length > 0 ? ` = ${text.join(' ')}` : ''}`
 }
 
-/** How a site has kept its word to this one. */
+/** Describes a site's reliability as observed by this site. */
 export function promisesText({ standing, tasks, accepted, refused }: PromisesRow): string {
-  if (standing === 0) return 'There is proof that it lied. It is not asked for bids.'
-  // Two sites that have compared their accounts forget the holds before that.
+  if (standing === 0)
+    return 'There is evidence that this site misbehaved. It is excluded from calls for bids.'
+  // Reconciliation between two sites deletes their earlier credit holds.
   if (tasks === 0) {
     return (
-      'No work is left to judge its word by: it did none for this site, or the accounts were ' +
-      'compared since.'
+      'No reliability data: it has run no tasks for this site, or none since the accounts were ' +
+      'last reconciled.'
     )
   }
   const less =
-    refused === '0' ? 'as agreed' : `after ${credits(refused)} cr was taken off its claims`
+    refused === '0' ? 'as agreed' : `after ${credits(refused)} cr was deducted from its claims`
   const ran = `${plural(tasks, 'task')} for this site, for ${credits(accepted)} cr`
   return (
-    `Lately it ran ${ran}, ${less}. That gives it ${standing} of 1000 for keeping its word; ` +
-    'a stranger has 500.'
+    `It recently ran ${ran}, ${less}. Its reliability is ${standing} of 1000; a new site ` +
+    'starts at 500.'
   )
 }

@@ -1,5 +1,4 @@
-// The figures of the site with a small picture of the last hours beside each, and what there was
-// today.
+// Tiles with the site's key metrics and their sparklines, and a summary of today's activity.
 
 import { useState } from 'preact/hooks'
 import { formatPermille } from '../../../../protocol/base/units.ts'
@@ -13,7 +12,7 @@ import { linkTo, withQuery } from '../shared/route.ts'
 import { secondsText, todayWords } from './site-text.ts'
 import { Spark } from './sparkline.tsx'
 
-const lookEachMs = 60_000
+const pollIntervalMs = 60_000
 const shownMs = 43_200_000
 const stepMs = 300_000
 
@@ -21,13 +20,13 @@ export function Tiles({ offer }: { offer: OfferRow | undefined }): Shown {
   const [fromMs] = useState(Date.now() - shownMs)
   const { value: history } = useAnswer<HistoryResponse>(
     withQuery('v1/view/history', { from: fromMs }),
-    lookEachMs,
+    pollIntervalMs,
   )
-  const { value: today } = useAnswer<TodayResponse>('v1/view/today', lookEachMs)
+  const { value: today } = useAnswer<TodayResponse>('v1/view/today', pollIntervalMs)
   const points = history?.points ?? []
   const span = { fromMs, stepMs }
   const newest = points.at(-1)
-  // The history has the price of minutes ago.
+  // Appends the current price, because the last sample may be minutes old.
   const prices =
     !offer || !newest
       ? points
@@ -39,10 +38,10 @@ export function Tiles({ offer }: { offer: OfferRow | undefined }): Shown {
           <Tile
             name="cores"
             link="site/history"
-            figure={`${grouped(
+            metric={`${grouped(
               offer.coresTotal - offer.coresFree,
             )} of ${grouped(offer.coresTotal)} busy`}
-            about={`${plural(offer.tasksRunning, 'task')} under way`}
+            about={`${plural(offer.tasksRunning, 'task')} running`}
             picture={
               <Spark
                 {...span}
@@ -60,13 +59,13 @@ export function Tiles({ offer }: { offer: OfferRow | undefined }): Shown {
           <Tile
             name="queue"
             link="site/queue"
-            figure={today.tasksWaiting === 0 ? 'empty' : plural(today.tasksWaiting, 'task')}
+            metric={today.tasksWaiting === 0 ? 'empty' : plural(today.tasksWaiting, 'task')}
             about={
               today.waitsSinceEpochMs === undefined ? (
-                'no task waits for a place'
+                'no pending tasks'
               ) : (
                 <>
-                  the oldest for <Ago at={today.waitsSinceEpochMs} />
+                  oldest pending for <Ago at={today.waitsSinceEpochMs} />
                 </>
               )
             }
@@ -74,7 +73,7 @@ export function Tiles({ offer }: { offer: OfferRow | undefined }): Shown {
               <Spark
                 {...span}
                 points={today.points}
-                title="tasks that waited"
+                title="pending tasks"
                 value={({ tasksWaiting }: (typeof today.points)[number]) => tasksWaiting}
                 text={({ tasksWaiting }: (typeof today.points)[number]) => grouped(tasksWaiting)}
               />
@@ -83,15 +82,15 @@ export function Tiles({ offer }: { offer: OfferRow | undefined }): Shown {
         )}
         {offer && (
           <Tile
-            name="asks for a core-hour"
+            name="price per core-hour"
             link="site/history"
-            figure={`${hundredths(offer.askedCoreHour)} cr`}
+            metric={`${hundredths(offer.askedCoreHour)} cr`}
             about={`${hundredths(offer.rateCoreHour)} × ${formatPermille(offer.factorPermille)}`}
             picture={
               <Spark
                 {...span}
                 points={prices}
-                title="asked for a core-hour"
+                title="price per core-hour"
                 value={({ coreHour }: (typeof points)[number]) => Number(coreHour)}
                 text={({ coreHour }: (typeof points)[number]) => `${hundredths(coreHour)} cr`}
               />
@@ -101,13 +100,13 @@ export function Tiles({ offer }: { offer: OfferRow | undefined }): Shown {
         {today && offer && (
           <Tile
             name="scheduler"
-            figure={plain(offer.scheduler)}
+            metric={plain(offer.scheduler)}
             about={
               today.silentSinceEpochMs === undefined ? (
-                `answers within ${secondsText(today.schedulerSeconds)}`
+                `responds within ${secondsText(today.schedulerSeconds)}`
               ) : (
                 <span class="failed">
-                  silent for <Ago at={today.silentSinceEpochMs} />
+                  not responding for <Ago at={today.silentSinceEpochMs} />
                 </span>
               )
             }
@@ -125,13 +124,13 @@ export function Tiles({ offer }: { offer: OfferRow | undefined }): Shown {
 
 function Tile({
   name,
-  figure,
+  metric,
   about,
   picture,
   link,
 }: {
   name: string
-  figure: string
+  metric: string
   about: Inside
   picture?: Inside
   link?: string
@@ -140,7 +139,7 @@ function Tile({
     <div>
       <dt>{link === undefined ? name : <a href={linkTo(link)}>{name}</a>}</dt>
       <dd>
-        <b>{figure}</b>
+        <b>{metric}</b>
         <span class="note">{about}</span>
         {picture}
       </dd>

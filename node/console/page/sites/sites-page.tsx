@@ -1,4 +1,4 @@
-// What the sites of the federation have, and what it costs.
+// The Sites page: the resources and prices of the federation's sites.
 
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { formatBytes, formatDuration, formatPermille } from '../../../../protocol/base/units.ts'
@@ -10,6 +10,7 @@ import type { Shown } from '../shared/html.ts'
 import { useAnswer } from '../shared/live.ts'
 import { linkTo, replacePlace, withQuery, type Place } from '../shared/route.ts'
 import {
+  labeled,
   numberColumn,
   SortedTable,
   textColumn,
@@ -17,26 +18,29 @@ import {
 } from '../shared/sorted-table.tsx'
 import { offersCommand, stateWord } from './site-text.ts'
 
-const lookEachMs = 10_000
-const seldomMs = 60_000
+const pollIntervalMs = 10_000
+const reliabilityPollIntervalMs = 60_000
 const typingMs = 400
 
-/** For those who have not written an expression yet. */
+/** Example filters for users who are new to the expression syntax. */
 const examples: readonly (readonly [words: string, where: string])[] = [
   ['with free cores', 'cores_free > 0'],
   ['with GPUs', 'gpus_total > 0'],
-  ['faster than usual', 'speed_permille > 1000'],
-  ['at most 1 cr a core-hour', 'price_core_hour <= 1000000'],
+  ['faster than 1x', 'speed_permille > 1000'],
+  ['at most 1 cr per core-hour', 'price_core_hour <= 1000000'],
 ]
 
 export function Sites({ query }: Pick<Place, 'query'>): Shown {
   const where = query.get('where') ?? ''
   const { value, error } = useAnswer<readonly OfferRow[]>(
     withQuery('v1/offers', { where }),
-    lookEachMs,
+    pollIntervalMs,
   )
-  const { value: promises } = useAnswer<readonly PromisesRow[]>('v1/view/promises', seldomMs)
-  // What was there stays while one types.
+  const { value: promises } = useAnswer<readonly PromisesRow[]>(
+    'v1/view/promises',
+    reliabilityPollIntervalMs,
+  )
+  // Keeps the previous rows visible while the user types.
   const last = useRef<readonly OfferRow[] | undefined>(undefined)
   if (value) last.current = value
   const rows = last.current?.toSorted(
@@ -44,7 +48,7 @@ export function Sites({ query }: Pick<Place, 'query'>): Shown {
   )
   const free = (rows ?? []).reduce((sum, row) => sum + (stateWord(row) ? 0 : row.coresFree), 0)
   const withFree = (rows ?? []).filter((row) => !stateWord(row) && row.coresFree > 0).length
-  // An offer of this site itself is among the others.
+  // The offers include the local site's, but the reliability rows do not.
   const all = promises && promises.length + 1
   const sites =
     rows &&
@@ -56,13 +60,13 @@ export function Sites({ query }: Pick<Place, 'query'>): Shown {
       <h1>Sites</h1>
       <p class="answer" role="status">
         {error
-          ? unreadText(error.message)
+          ? filterErrorText(error.message)
           : !rows
             ? ''
             : rows.length === 0 && where !== ''
-              ? 'No site is like that.'
+              ? 'No matching sites.'
               : free === 0
-                ? `No core is free now at ${sites}.`
+                ? `No cores are free at ${sites}.`
                 : `${plural(free, 'core')} free at ${
                     withFree === rows.length
                       ? sites
@@ -71,10 +75,10 @@ export function Sites({ query }: Pick<Place, 'query'>): Shown {
       </p>
       <div class="bar where">
         <Filter where={where} />
-        <Command words={offersCommand(where)} />
+        <Command line={offersCommand(where)} />
         <p class="examples">
-          <span class="note">only those</span>{' '}
-          {examples.map(([words, one]) => (
+          <span class="note">show only sites</span>{' '}
+          {examples.map(([label, one]) => (
             <button
               type="button"
               class="link"
@@ -82,7 +86,7 @@ export function Sites({ query }: Pick<Place, 'query'>): Shown {
               aria-pressed={one === where}
               onClick={() => filterBy(one === where ? '' : one)}
             >
-              {words}
+              {label}
             </button>
           ))}
         </p>
@@ -100,7 +104,7 @@ export function Sites({ query }: Pick<Place, 'query'>): Shown {
       {(rows ?? [])
         .filter(({ frozen }) => frozen)
         .map(({ site }) => (
-          <p class="note">{site} is frozen: there is proof that it lied.</p>
+          <p class="note">{site} is frozen: there is evidence of misbehavior.</p>
         ))}
       {(rows ?? [])
         .flatMap(({ reasons = [] }) => reasons)
@@ -111,11 +115,11 @@ export function Sites({ query }: Pick<Place, 'query'>): Shown {
   )
 }
 
-/** Most are of an expression that somebody still types. */
-function unreadText(message: string): string {
+/** Formats a filter error. Most come from an expression that is still being typed. */
+function filterErrorText(message: string): string {
   return /Unexpected token: EOF/.test(message)
-    ? 'The filter is not complete yet.'
-    : `The filter cannot be read: ${plain(message)}`
+    ? 'The filter is incomplete.'
+    : `Invalid filter: ${plain(message)}`
 }
 
 const filterBy = (where: string): void => replacePlace(linkTo('sites', { where }))
@@ -134,7 +138,7 @@ function Filter({ where }: { where: string }): Shown {
       <input
         type="search"
         id="search"
-        placeholder="such as speed_permille >= 1000"
+        placeholder="e.g. speed_permille >= 1000"
         value={typed}
         spellcheck={false}
         onInput={(event: Event) => setTyped((event.target as HTMLInputElement).value)}
@@ -144,26 +148,29 @@ function Filter({ where }: { where: string }): Shown {
 }
 
 function columnsWith(promises: readonly PromisesRow[] = []): readonly SortedColumn<OfferRow>[] {
-  const standings = new Map(
+  const scores = new Map(
     promises
       .filter(({ tasks, standing }) => tasks > 0 || standing === 0)
       .map(({ site, standing }) => [site, standing]),
   )
   return [
     ...columns,
-    numberColumn(
-      'kept its word',
-      ({ site }) => standings.get(site),
-      ({ site }) =>
-        standings.has(site) ? (
-          <>
-            {standings.get(site)}
-            <span class="note">/1000</span>
-          </>
-        ) : (
-          '–'
-        ),
-      'permille',
+    labeled(
+      'reliability',
+      numberColumn(
+        'kept_its_word',
+        ({ site }) => scores.get(site),
+        ({ site }) =>
+          scores.has(site) ? (
+            <>
+              {scores.get(site)}
+              <span class="note">/1000</span>
+            </>
+          ) : (
+            '–'
+          ),
+        'permille',
+      ),
     ),
     { ...textColumn('scheduler', ({ scheduler }) => plain(scheduler)), wide: true },
   ]
@@ -172,7 +179,7 @@ function columnsWith(promises: readonly PromisesRow[] = []): readonly SortedColu
 const count = (title: string, of: (row: OfferRow) => number): SortedColumn<OfferRow> =>
   numberColumn(title, of, (row) => grouped(of(row)))
 
-/** The cheapest first. */
+/** Creates a price column, sorted cheapest first. */
 const price = (title: string, of: (row: OfferRow) => string): SortedColumn<OfferRow> => ({
   ...numberColumn(
     title,
@@ -214,7 +221,10 @@ const columns: readonly SortedColumn<OfferRow>[] = [
     (row) => formatBytes(row.memoryMibTotal * 2 ** 20),
     'mib',
   ),
-  count('waiting', ({ tasksQueued }) => tasksQueued),
+  labeled(
+    'pending',
+    count('waiting', ({ tasksQueued }) => tasksQueued),
+  ),
   numberColumn(
     'speed',
     (row) => row.speedPermille,
@@ -222,11 +232,17 @@ const columns: readonly SortedColumn<OfferRow>[] = [
     'permille',
   ),
   price('core-hour', ({ rateCoreHour }) => rateCoreHour),
-  price('asks now', ({ askedCoreHour }) => askedCoreHour),
-  numberColumn(
-    'longest',
-    (row) => row.walltimeSecondsMax,
-    (row) => formatDuration(row.walltimeSecondsMax),
-    'seconds',
+  labeled(
+    'current price',
+    price('asks_now', ({ askedCoreHour }) => askedCoreHour),
+  ),
+  labeled(
+    'max walltime',
+    numberColumn(
+      'longest',
+      (row) => row.walltimeSecondsMax,
+      (row) => formatDuration(row.walltimeSecondsMax),
+      'seconds',
+    ),
   ),
 ]

@@ -1,5 +1,4 @@
-// A small picture of one number of a history, without a scale: how it went, and its bounds in words
-// for those who point at it.
+// A sparkline of one metric, without axes. Its tooltip gives the minimum and maximum.
 
 import type { Shown } from '../shared/html.ts'
 import { height, pathOf, width } from './line-path.ts'
@@ -17,32 +16,32 @@ export function Spark<Point extends { readonly epochMs: number }>({
   fromMs: number
   stepMs: number
   title: string
-  /** From the least value to the most, where words beside it name both; else from 0. */
+  /** Scales from the minimum instead of from 0. Use it where a caption states both bounds. */
   isFitted?: boolean
   value: (point: Point) => number
   text: (point: Point) => string
 }): Shown {
   const newest = points.at(-1)
   if (!newest || points.length < 2) return <span />
-  const [least, most] = boundsOf(points, value)
-  const words = `${title}: least ${text(least)}, most ${text(most)}`
+  const [min, max] = boundsOf(points, value)
+  const label = `${title}: min ${text(min)}, max ${text(max)}`
   return (
     <svg
       class="spark"
       viewBox={`0 0 ${width} ${height}`}
       preserveAspectRatio="none"
       role="img"
-      aria-label={words}
+      aria-label={label}
     >
-      <title>{words}</title>
+      <title>{label}</title>
       <path
         d={pathOf(points, {
           fromMs,
           untilMs: newest.epochMs,
           stepMs,
-          most: value(most),
+          most: value(max),
           value,
-          least: isFitted && value(least) < value(most) ? value(least) : 0,
+          least: isFitted && value(min) < value(max) ? value(min) : 0,
         })}
       />
     </svg>

@@ -1,5 +1,5 @@
-// Writes a job that is being handed in as the command that does the same, to be pasted into a
-// shell: the script comes behind it, so that no file is needed.
+// Builds the `gridnode submit` command that is equivalent to the form. The script follows as a
+// here-document, so no file is needed.
 
 import { quotedWord } from '../../../../protocol/base/shell-word.ts'
 import { splitWords } from '../../../../protocol/scripts/options/script-lines.ts'
@@ -22,7 +22,7 @@ export function submitCommand({
 }): string {
   const { script, fileName, args, options } = written
   const isNamed = draft?.rows.some(({ what, from }) => what === 'name' && from !== 'default')
-  const said = [
+  const flags = [
     ...(isNamed ? [] : [{ name: 'name', value: fileName }]),
     ...saidOf(options).filter(({ name }) => !plan || (name !== 'sites' && name !== 'budget')),
     ...inputsOf(dropped, draft?.inputs ?? []).map((value) => ({ name: 'in', value })),
@@ -33,23 +33,26 @@ export function submitCommand({
         ]
       : []),
   ]
-  // Quotes that are not closed yet are told of beside the arguments.
+  // An unclosed quote is reported next to the arguments field.
   const words = splitWords(args, { comments: false }) ?? [args]
   const line = [
     'gridnode submit',
-    ...said.map(
+    ...flags.map(
       ({ name, value }) => `--${name}${value.startsWith('-') ? '=' : ' '}${quotedWord(value)}`,
     ),
     '-',
     ...words.map(quotedWord),
   ].join(' ')
-  const end = endBehind(script)
+  const end = delimiterFor(script)
   return `${line} <<'${end}'\n${script.replace(/\n?$/, '\n')}${end}\n`
 }
 
-/** Options replace what the script brings along, so they name all of it or nothing. */
-function inputsOf(dropped: Dropped, wanted: DraftResponse['inputs']): readonly string[] {
-  const names = wanted.map(({ path }) => droppedAs(path))
+/**
+ * Returns the `--in` values. They override the script's inputs, so they list either all inputs or
+ * none.
+ */
+function inputsOf(dropped: Dropped, required: DraftResponse['inputs']): readonly string[] {
+  const names = required.map(({ path }) => droppedAs(path))
   const more = names.includes('')
     ? []
     : itemsOf(dropped)
@@ -57,13 +60,13 @@ function inputsOf(dropped: Dropped, wanted: DraftResponse['inputs']): readonly s
         .map(({ name }) => name)
   if (more.length === 0) return []
   return [
-    ...wanted.map(({ path, name }) => (name === undefined ? path : `${path}=${name}`)),
+    ...required.map(({ path, name }) => (name === undefined ? path : `${path}=${name}`)),
     ...more,
   ]
 }
 
-/** A word that is no line of the script. */
-function endBehind(script: string): string {
+/** Returns a here-document delimiter that is not a line of the script. */
+function delimiterFor(script: string): string {
   const lines = new Set(script.split('\n'))
   let end = 'END'
   while (lines.has(end)) end += '_'

@@ -1,10 +1,10 @@
-// A button that copies the job as a command. Where the browser lets no page copy, the command is
-// shown.
+// A button that copies the job as a command. If the clipboard is unavailable, it displays the
+// command.
 
 import { useState } from 'preact/hooks'
 import type { Shown } from '../shared/html.ts'
 
-/** @param leftOut what the command cannot bring along, in words */
+/** @param leftOut a note on what the command omits */
 export function CopyCommand({
   command,
   leftOut,

@@ -1,15 +1,15 @@
-// The files that go along with a job, under the paths that they will have in its directory.
+// The input files of a job, under the paths that they will have in its working directory.
 
 export interface DroppedFile {
   readonly path: string
   readonly bytes: number
-  /** Browsers take milliseconds for each file of a folder, so that is done as they are read. */
+  /** Opens the file on demand, because browsers take milliseconds per file of a directory. */
   open(): Promise<Blob>
 }
 
 export interface Dropped {
   readonly files: readonly DroppedFile[]
-  /** Only empty ones. */
+  /** Empty directories only. */
   readonly directories: readonly string[]
   readonly leftOut: readonly { readonly path: string; readonly why: string }[]
 }
@@ -20,7 +20,7 @@ export function isEmpty({ files, directories }: Dropped): boolean {
   return files.length + directories.length === 0
 }
 
-/** What comes later takes the place of what has its path. */
+/** Merges two sets of files. A file in `other` replaces one with the same path. */
 export function joined(one: Dropped, other: Dropped): Dropped {
   const later = new Set(other.files.map(({ path }) => path))
   return {
@@ -39,7 +39,7 @@ export interface Item {
   readonly bytes: number
 }
 
-/** As they were dropped: each file, and each folder as a whole. */
+/** Returns the top-level items: each dropped file, and each directory as a whole. */
 export function itemsOf({ files, directories }: Dropped): readonly Item[] {
   const items = new Map<string, Item>()
   for (const directory of directories) {
@@ -68,46 +68,46 @@ export function without({ files, directories, leftOut }: Dropped, name: string):
   }
 }
 
-/** Why files of the system do not come along, which nobody misses. */
-export const ofTheSystem = 'of the system'
+/** The reason given for skipping operating system metadata files. */
+export const ofTheSystem = 'system file'
 
 export function leavingOut(
   { files, directories, leftOut }: Dropped,
   paths: readonly string[],
   why: string,
 ): Dropped {
-  const gone = new Set(paths)
+  const skipped = new Set(paths)
   return {
     directories,
-    files: files.filter(({ path }) => !gone.has(path)),
+    files: files.filter(({ path }) => !skipped.has(path)),
     leftOut: [...leftOut, ...paths.map((path) => ({ path, why }))],
   }
 }
 
-/** Where a path of the script is among what was dropped; '' is all of it. */
+/** Maps an input path of the script to a path among the dropped files; '' means all of them. */
 export function droppedAs(path: string): string {
   const plain = path.replace(/^(\.\/+)+/, '').replace(/\/+$/, '')
-  const isFar = plain.startsWith('/') || plain.startsWith('..')
-  const from = isFar ? plain.replace(/^.*\//, '') : plain
+  const isOutside = plain.startsWith('/') || plain.startsWith('..')
+  const from = isOutside ? plain.replace(/^.*\//, '') : plain
   return from === '.' ? '' : from
 }
 
-/** Gives files the names that the script wants for them, and tells what it wants besides. */
+/** Renames files as the script specifies, and lists the required inputs that are missing. */
 export function placed(
   { files, directories, leftOut }: Dropped,
-  wanted: readonly { readonly path: string; readonly name?: string }[],
+  required: readonly { readonly path: string; readonly name?: string }[],
 ): Dropped & { readonly missing: readonly string[] } {
   const missing: string[] = []
   let named = files
   let empty = directories
-  for (const { path, name } of wanted) {
+  for (const { path, name } of required) {
     const from = droppedAs(path)
     const isAll = from === ''
-    const isMeant = (one: string): boolean => isAll || one === from || one.startsWith(`${from}/`)
-    if (![...files.map((file) => file.path), ...directories].some(isMeant)) missing.push(path)
+    const matches = (one: string): boolean => isAll || one === from || one.startsWith(`${from}/`)
+    if (![...files.map((file) => file.path), ...directories].some(matches)) missing.push(path)
     if (name === undefined || isAll) continue
     const renamed = (one: string): string =>
-      isMeant(one) ? name.replace(/\/+$/, '') + one.slice(from.length) : one
+      matches(one) ? name.replace(/\/+$/, '') + one.slice(from.length) : one
     named = named.map((file) => ({ ...file, path: renamed(file.path) }))
     empty = empty.map(renamed)
   }

@@ -1,21 +1,24 @@
-// Takes the files and folders that a person drops or chooses. What cannot come along is named, and
-// nothing is lost in silence.
+// Collects the files and directories that the user drops or selects. Every skipped file is reported
+// with a reason.
 
 import { ofTheSystem, type Dropped, type DroppedFile } from './dropped.ts'
 
 const filesMax = 100_000
-/** What systems put into folders for themselves. */
+/** Metadata files that operating systems create in directories. */
 const systemNames = /(^|\/)(\.DS_Store|Thumbs\.db|desktop\.ini)$/
-const impossible = /[\u0000-\u001f\u007f-\u009f\\]/
+const invalidCharacters = /[\u0000-\u001f\u007f-\u009f\\]/
 
-/** To be called while the event is handled: later the browser has forgotten the items. */
+/**
+ * Collects dropped files. Must be called during the drop event, after which the browser invalidates
+ * the items.
+ */
 export async function fromDrop(
   items: DataTransferItemList,
-  tell: (files: number) => void,
+  onProgress: (files: number) => void,
 ): Promise<Dropped> {
   const entries = [...items].map((item) => item.webkitGetAsEntry()).filter((one) => one !== null)
   const found: Found = { files: [], directories: [], leftOut: [] }
-  for (const entry of entries) await walk(entry, found, tell)
+  for (const entry of entries) await walk(entry, found, onProgress)
   return found
 }
 
@@ -32,7 +35,7 @@ interface Metadata {
   readonly size: number
 }
 
-/** Not in Firefox, where a file is opened quickly. */
+/** Firefox lacks `getMetadata`, but opens files quickly. */
 interface Described {
   getMetadata?(take: (metadata: Metadata) => void, fail: (error: unknown) => void): void
 }
@@ -46,7 +49,7 @@ interface Found {
 async function walk(
   entry: FileSystemEntry,
   found: Found,
-  tell: (files: number) => void,
+  onProgress: (files: number) => void,
 ): Promise<void> {
   const path = entry.fullPath.replace(/^\/+/, '')
   if (entry.isFile) {
@@ -63,24 +66,24 @@ async function walk(
         : await open()
       add({ path, bytes: size, open }, found)
     } catch {
-      found.leftOut.push({ path, why: 'it cannot be read' })
+      found.leftOut.push({ path, why: 'cannot be read' })
     }
     return
   }
   const reader = (entry as FileSystemDirectoryEntry).createReader()
   let isEmpty = true
   for (;;) {
-    // It gives some at a time.
+    // Each call returns only a batch of the entries.
     const some = await new Promise<FileSystemEntry[]>((resolve, reject) => {
       reader.readEntries(resolve, reject)
     }).catch(() => {
-      found.leftOut.push({ path, why: 'it cannot be read' })
+      found.leftOut.push({ path, why: 'cannot be read' })
       return []
     })
     if (some.length === 0) break
     isEmpty = false
-    await Promise.all(some.map((one) => walk(one, found, tell)))
-    tell(found.files.length)
+    await Promise.all(some.map((one) => walk(one, found, onProgress)))
+    onProgress(found.files.length)
   }
   if (isEmpty) found.directories.push(path)
 }
@@ -89,12 +92,12 @@ function add(file: DroppedFile, { files, leftOut }: Found): void {
   const { path } = file
   const why = systemNames.test(path)
     ? ofTheSystem
-    : impossible.test(path)
-      ? 'its name has a character that jobs cannot have'
+    : invalidCharacters.test(path)
+      ? 'the name contains an unsupported character'
       : path.startsWith('.gridnode/')
-        ? 'this name belongs to gridnode'
+        ? 'the name is reserved for gridnode'
         : files.length >= filesMax
-          ? `more than ${filesMax} files; pack them first`
+          ? `more than ${filesMax} files; put them in an archive`
           : undefined
   if (why === undefined) files.push(file)
   else leftOut.push({ path, why })

@@ -1,5 +1,5 @@
-// What the site understands of a script: whose it is and what it asks for, and each line that has
-// to be said otherwise, with the option that does.
+// Shows how the daemon parsed a script: its scheduler dialect, its resource request, and each
+// unsupported line with the option that replaces it.
 
 import type { DraftFault, DraftResponse } from '../../../http/api/drafts.ts'
 import { plain } from '../shared/format.ts'
@@ -7,18 +7,18 @@ import type { Shown } from '../shared/html.ts'
 import { ownFields, wayTo } from './submit-options.tsx'
 import { understoodText } from './submit-text.ts'
 
-/** @param answer goes to the field of an option, or fills it with `value` */
+/** @param applyOption focuses the field of an option, or sets it to `value` */
 export function Understood({
   draft,
   toLine,
-  answer,
+  applyOption,
 }: {
   draft: DraftResponse | undefined
   toLine: (line: number) => void
-  answer: (option: string, value?: string) => void
+  applyOption: (option: string, value?: string) => void
 }): Shown {
   if (!draft) {
-    return <p class="empty">Here you will see what the script asks for, and what it may cost.</p>
+    return <p class="empty">The script’s resource request and estimated cost appear here.</p>
   }
   const line = (at: number): Shown | string =>
     at === 0 ? (
@@ -42,7 +42,7 @@ export function Understood({
             <li key={`${fault.line} ${fault.words}`} class="refusal">
               {line(fault.line)}
               {plain(fault.words)}
-              <Answers fault={fault} answer={answer} />
+              <Fixes fault={fault} applyOption={applyOption} />
             </li>
           ))}
         </ul>
@@ -73,24 +73,24 @@ export function Understood({
   )
 }
 
-/** Ways to say it for all sites. */
-function Answers({
+/** Offers the portable options that can replace an unsupported line. */
+function Fixes({
   fault: { answers = [] },
-  answer,
+  applyOption,
 }: {
   fault: DraftFault
-  answer: (option: string, value?: string) => void
+  applyOption: (option: string, value?: string) => void
 }): Shown {
   return (
     <span class="answers">
       {answers.map((option) => (
-        <button type="button" class="plain" key={option} onClick={() => answer(option)}>
+        <button type="button" class="plain" key={option} onClick={() => applyOption(option)}>
           {wayTo(option)}
         </button>
       ))}
       {answers.includes('require') && (
-        <button type="button" class="plain" onClick={() => answer('require', 'true')}>
-          nothing special is needed
+        <button type="button" class="plain" onClick={() => applyOption('require', 'true')}>
+          no special requirements
         </button>
       )}
     </span>

@@ -1,5 +1,5 @@
-// Asks the site what it understands of a job that is being written. An answer is for the very text
-// that was asked about: a job is never handed in as it was before the last change.
+// Has the daemon parse the job that is being edited. Each response is tied to the exact text that
+// was sent, so an outdated draft is never submitted.
 
 import type { DraftResponse } from '../../../http/api/drafts.ts'
 import { plain } from '../shared/format.ts'
@@ -8,7 +8,7 @@ export interface DraftText {
   readonly script: string
   readonly fileName: string
   readonly args: string
-  /** As they are typed; several are a line each. */
+  /** Option values as typed; multiple values are on separate lines. */
   readonly options: Readonly<Record<string, string>>
 }
 
@@ -17,12 +17,12 @@ export interface Understanding {
   readonly draft: DraftResponse
 }
 
-interface Way {
+interface DraftClient {
   readonly signal: AbortSignal
   ask(body: object): Promise<DraftResponse>
-  /** Whether the error is what the site says. */
+  /** Whether the error is a definite response from the daemon. */
   isAnswer(error: unknown): boolean
-  /** Between keystrokes, and before the site is asked again that did not answer. */
+  /** Debounce delay, and the initial delay before a retry. */
   readonly pauseMs?: number
 }
 
@@ -36,10 +36,10 @@ export function isOf(last: Understanding | undefined, now: DraftText): boolean {
   )
 }
 
-/** Undefined when something was changed meanwhile. */
+/** Requests the parsed draft. Returns undefined if the text changed in the meantime. */
 export async function understood(
   of: DraftText,
-  { signal, ask, isAnswer, pauseMs = 300 }: Way,
+  { signal, ask, isAnswer, pauseMs = 300 }: DraftClient,
 ): Promise<Understanding | undefined> {
   for (let waitMs = pauseMs; ; waitMs = Math.min(waitMs * 2, 30_000)) {
     await new Promise((resolve) => setTimeout(resolve, waitMs))
@@ -56,7 +56,7 @@ export async function understood(
   }
 }
 
-/** Each as it would stand on the command line. */
+/** Returns the options as name and value pairs, as on the command line. */
 export function saidOf(
   options: DraftText['options'],
 ): readonly { readonly name: string; readonly value: string }[] {
@@ -65,7 +65,7 @@ export function saidOf(
     .filter(({ value }) => value !== '')
 }
 
-/** What the site is asked about a job that is being written. */
+/** Builds the request body for `v1/view/draft`. */
 export function draftBody({ script, fileName, args, options }: DraftText): object {
   const now = new Date()
   return {

@@ -1,4 +1,5 @@
-// What a job would cost and when it would be done, to choose from, as `gridnode quote` tells.
+// Lists the plans for a job with their cost and completion time, as `gridnode quote` does, and lets
+// the user select one.
 
 import type { PlanRow, QuoteResponse } from '../../../http/api/quotes.ts'
 import { Table, type Column } from '../shared/components.tsx'
@@ -6,16 +7,16 @@ import { clockText, credits, hundredths, sentence } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 
 export function Plans({
-  answer,
+  response,
   taken,
   take,
 }: {
-  answer: QuoteResponse
+  response: QuoteResponse
   taken: number | undefined
   take: (plan: PlanRow | undefined) => void
 }): Shown {
-  const { plans, shown, madeEpochMs, sites, later, queue } = answer
-  const leftOut = sites.filter(
+  const { plans, shown, madeEpochMs, sites, later, queue } = response
+  const excluded = sites.filter(
     ({ verdict, reason }) => (verdict !== 'bid' || reason !== undefined) && reason !== 'placement',
   )
   const choice = (plan: PlanRow | undefined, label: string): Shown => (
@@ -29,16 +30,16 @@ export function Plans({
   )
   const columns: readonly Column<PlanRow>[] = [
     {
-      title: 'take',
+      title: 'select',
       plain: true,
       cell: (plan) =>
         choice(
           plan,
-          `take plan ${plan.number}: ${plan.sites.map(({ site }) => site).join(' and ')}`,
+          `select plan ${plan.number}: ${plan.sites.map(({ site }) => site).join(' and ')}`,
         ),
     },
     {
-      title: 'where',
+      title: 'sites',
       wide: true,
       cell: (plan) => plan.sites.map(({ site }) => site).join(' + '),
     },
@@ -48,11 +49,11 @@ export function Plans({
         startsEpochMs <= madeEpochMs ? 'now' : `by ${clockText(startsEpochMs)}`,
     },
     { title: 'done by', number: true, cell: ({ doneEpochMs }) => clockText(doneEpochMs) },
-    { title: 'at most', number: true, cell: ({ atMost }) => hundredths(atMost) },
+    { title: 'max cost', number: true, cell: ({ atMost }) => hundredths(atMost) },
     ...(plans.some(({ usually }) => usually)
       ? [
           {
-            title: 'usually',
+            title: 'typical cost',
             number: true,
             cell: ({ usually }: PlanRow) => (usually ? hundredths(usually) : '–'),
           },
@@ -61,11 +62,11 @@ export function Plans({
   ]
   return (
     <>
-      <h2>What it would cost</h2>
+      <h2>Quotes</h2>
       {plans.length > 0 ? (
         <>
           <Table
-            label="what it would cost"
+            label="quotes"
             columns={columns}
             rows={plans.slice(0, shown)}
             keyOf={(plan: PlanRow) => plan.number}
@@ -76,21 +77,21 @@ export function Plans({
         </>
       ) : (
         <p class="refusal" role="alert">
-          No site can run it now as it is.
+          No site can currently run this job.
         </p>
       )}
       {queue && (
         <p class="note">
-          queue {queue.name} opens at {clockText(queue.opensEpochMs)}; prices are those of now
+          queue {queue.name} opens at {clockText(queue.opensEpochMs)}; current prices are shown
         </p>
       )}
       {later && (
         <p class="note">
-          from {clockText(later.epochMs)} on about {credits(later.about)} at {later.site}, by its
-          price list
+          from {clockText(later.epochMs)} the price is about {credits(later.about)} at {later.site},
+          according to its price list
         </p>
       )}
-      {leftOut.slice(0, 5).map(({ site, detail = '', reason = '' }) => (
+      {excluded.slice(0, 5).map(({ site, detail = '', reason = '' }) => (
         <p class="note" key={site}>
           {site}: {sentence(detail || reason.replaceAll('_', ' '))}
         </p>

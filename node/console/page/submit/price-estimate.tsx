@@ -1,5 +1,4 @@
-// What a job may cost while somebody still writes it: each site that could run it, by the offers
-// that this site knows.
+// Estimates the cost of the job being edited at each eligible site, from the known offers.
 
 import type { DraftPrice, DraftPrices } from '../../../http/api/drafts.ts'
 import { Money, Table, type Column } from '../shared/components.tsx'
@@ -13,41 +12,39 @@ export function LikelyPrices({ prices }: { prices: DraftPrices }): Shown {
   const { tasks, sites, more, highest, budget, unfit, moreUnfit } = prices
   const shown = sites.slice(0, rowsMax)
   const others = sites.length - shown.length + more
-  // Whoever names sites knows that the others are left out.
-  const told = unfit.filter(({ reason }) => reason !== 'placement')
+  // Sites that the user excluded by placement options need no explanation.
+  const ineligible = unfit.filter(({ reason }) => reason !== 'placement')
   const columns: readonly Column<DraftPrice>[] = [
     { title: 'site', cell: ({ site }) => <b>{site}</b> },
-    { title: 'at most', number: true, cell: ({ cost }) => <Money amount={cost} /> },
+    { title: 'max cost', number: true, cell: ({ cost }) => <Money amount={cost} /> },
     { title: 'starts', wide: true, cell: (site) => startText(site, tasks) },
   ]
   return (
     <section class="likely">
-      <h2>What it may cost</h2>
+      <h2>Estimated cost</h2>
       {shown.length === 0 ? (
-        <p class="refusal">No site that is known can run it as it is.</p>
+        <p class="refusal">No known site can run this job.</p>
       ) : (
         <>
           <Table
-            label="what it may cost"
+            label="estimated cost"
             columns={columns}
             rows={shown}
             keyOf={({ site }: DraftPrice) => site}
           />
           <p class="note">
             {others > 0 &&
-              `${plural(others, 'other site')} could run it, too, for ${hundredths(
-                highest,
-              )} at most. `}
-            Bids decide. Whatever they ask, it costs no more than its budget of {credits(budget)}{' '}
-            cr.
+              `${plural(others, 'other site')} can also run it, for at most ` +
+                `${hundredths(highest)} cr. `}
+            Bids determine the price, which never exceeds the job’s budget of {credits(budget)} cr.
           </p>
         </>
       )}
-      {told.length > 0 && (
+      {ineligible.length > 0 && (
         <details open={shown.length === 0}>
-          <summary>{plural(told.length + moreUnfit, 'site')} cannot run it</summary>
+          <summary>{plural(ineligible.length + moreUnfit, 'site')} cannot run it</summary>
           <ul class="items">
-            {told.map(({ site, detail }) => (
+            {ineligible.map(({ site, detail }) => (
               <li key={site}>
                 <b>{site}</b> <span class="note">{sentence(plain(detail))}</span>
               </li>

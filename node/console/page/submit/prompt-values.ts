@@ -1,11 +1,11 @@
-// Answers to what a script asks are options like others: of gridnode, or variables of the script,
-// which stand in the option `env`, a line each.
+// Stores the values for a script's prompts as ordinary options: either a gridnode option, or a
+// variable on its own line in the `env` option.
 
 import type { AskLine } from '../../../../protocol/scripts/options/prompts.ts'
 
 type Options = Readonly<Record<string, string>>
 
-/** '' when the default counts. */
+/** Returns the value entered for a prompt; '' if the default applies. */
 export function answerIn(options: Options, { name, isVariable }: AskLine): string {
   if (!isVariable) return options[name] ?? ''
   return (
@@ -18,17 +18,17 @@ export function answerIn(options: Options, { name, isVariable }: AskLine): strin
 export function withAnswer(
   options: Options,
   { name, isVariable }: AskLine,
-  answer: string,
+  value: string,
 ): Options {
-  if (!isVariable) return { ...options, [name]: answer }
+  if (!isVariable) return { ...options, [name]: value }
   const lines = linesOf(options).filter((line) => !line.startsWith(`${name}=`))
-  if (answer !== '') lines.push(`${name}=${answer}`)
+  if (value !== '') lines.push(`${name}=${value}`)
   return { ...options, env: lines.join('\n') }
 }
 
-/** What was said besides the answers. */
-export function withoutAnswers(options: Options, asks: readonly AskLine[]): Options {
-  return asks.reduce((left, ask) => withAnswer(left, ask, ''), options)
+/** Returns the options without the prompt values. */
+export function withoutAnswers(options: Options, prompts: readonly AskLine[]): Options {
+  return prompts.reduce((left, prompt) => withAnswer(left, prompt, ''), options)
 }
 
 function linesOf({ env = '' }: Options): string[] {

@@ -1,20 +1,19 @@
-// Cuts and hashes the files that go along, as the command line does. Each is read once: what was
-// read when it was dropped need not be read again when the job is handed in, or after an upload has
-// broken off.
+// Splits input files into chunks and hashes them, as the command line does. Results are cached, so
+// a file that was read when dropped is not read again on submission or after an interrupted upload.
 
 import { hex, sha256 } from '../shared/notes.ts'
 import type { DroppedFile } from './dropped.ts'
 
-/** That of protocol/base/limits.ts. */
+/** Must match protocol/base/limits.ts. */
 const chunkBytes = 4 * 1024 * 1024
-const atOnce = 4
+const concurrency = 4
 const smallBytesMax = 64 * 1024
 const groupFilesMax = 256
 const groupBytesMax = 2 * 1024 * 1024
-/** So much of small files stays in memory, because to open each again takes a browser long. */
-const keptBytesMax = 64 * 1024 * 1024
+/** Maximum total size of small files cached in memory, because reopening each is slow. */
+const cachedBytesMax = 64 * 1024 * 1024
 
-/** Where the bytes of a hash are. */
+/** Location of a chunk's bytes. */
 export interface Part {
   readonly path: string
   readonly file: Blob | Uint8Array<ArrayBuffer>
@@ -29,69 +28,74 @@ export interface ReadFile {
   readonly chunks: readonly (Part & { readonly hash: string })[]
 }
 
-/** It is gone, has changed since it was dropped, or the browser may not read it. */
+/** A file was deleted, changed after it was dropped, or is not readable by the browser. */
 export class Unreadable extends Error {
   override readonly name = 'Unreadable'
   readonly path: string
   constructor(path: string) {
-    super(`${path} cannot be read, or has changed meanwhile; bring it again`)
+    super(`${path} cannot be read or has changed; add it again`)
     this.path = path
   }
 }
 
 type Read = ReadFile | Unreadable
 
-interface Kept {
+interface CacheUsage {
   bytes: number
 }
 
-/** A file that gets another name keeps how it is opened. */
+/** Cached results, keyed by the `open` function, which survives a rename. */
 const known = new WeakMap<DroppedFile['open'], Promise<Read>>()
 
-/** Some at a time. `take` may throw, which ends it. */
+/** Reads the files concurrently. Stops if `take` throws. */
 export async function readAll(
   files: readonly DroppedFile[],
   take: (file: DroppedFile, read: Read) => void,
   signal?: AbortSignal,
 ): Promise<void> {
   const groups = groupsOf(files)
-  const kept = { bytes: 0 }
+  const cached = { bytes: 0 }
   const work = async (): Promise<void> => {
     for (let group = groups.pop(); group && !signal?.aborted; group = groups.pop()) {
-      const read = await readGroup(group, kept)
+      const read = await readGroup(group, cached)
       for (const [at, file] of group.entries()) take(file, read[at]!)
     }
   }
-  await Promise.all(Array.from({ length: atOnce }, work))
+  await Promise.all(Array.from({ length: concurrency }, work))
 }
 
-/** A browser takes about as long for one small file as for hundreds that it reads as one. */
+/**
+ * Groups small files, because a browser reads hundreds as one blob about as fast as a single file.
+ */
 function groupsOf(files: readonly DroppedFile[]): DroppedFile[][] {
   const groups: DroppedFile[][] = []
-  let [group, room]: [DroppedFile[], number] = [[], 0]
+  let [group, freeBytes]: [DroppedFile[], number] = [[], 0]
   for (const file of files) {
     if (file.bytes > smallBytesMax) groups.push([file])
     else {
-      if (file.bytes > room || group.length === groupFilesMax) {
-        ;[group, room] = [[], groupBytesMax]
+      if (file.bytes > freeBytes || group.length === groupFilesMax) {
+        ;[group, freeBytes] = [[], groupBytesMax]
         groups.push(group)
       }
       group.push(file)
-      room -= file.bytes
+      freeBytes -= file.bytes
     }
   }
   return groups
 }
 
-/** What somebody else reads just now is waited for: a job may be handed in meanwhile. */
-function readGroup(group: readonly DroppedFile[], kept: Kept): Promise<Read[]> {
+/**
+ * Reads a group, reusing any read in progress: a job may be submitted while its files are being
+ * checked.
+ */
+function readGroup(group: readonly DroppedFile[], cached: CacheUsage): Promise<Read[]> {
   const fresh = group.filter(({ open }) => !known.has(open))
-  const reading = readFresh(fresh, kept)
+  const reading = readFresh(fresh, cached)
   for (const [at, { open }] of fresh.entries()) {
     known.set(
       open,
       reading.then((all) => {
-        // Whoever brings it again may have mended it.
+        // Failures are not cached, because the user may fix the file and add it again.
         if (all[at] instanceof Unreadable) known.delete(open)
         return all[at]!
       }),
@@ -100,19 +104,19 @@ function readGroup(group: readonly DroppedFile[], kept: Kept): Promise<Read[]> {
   return Promise.all(group.map(({ open }) => known.get(open)!))
 }
 
-async function readFresh(group: readonly DroppedFile[], kept: Kept): Promise<Read[]> {
+async function readFresh(group: readonly DroppedFile[], cached: CacheUsage): Promise<Read[]> {
   const opened = await Promise.all(
     group.map(({ path, open }) => open().catch(() => new Unreadable(path))),
   )
   const blobs = opened.filter((one) => one instanceof Blob)
-  const all = blobs.length > 1 ? await togetherOf(blobs) : undefined
-  const isKept = all !== undefined && kept.bytes < keptBytesMax
-  if (isKept) for (const { length } of all.values()) kept.bytes += length
+  const all = blobs.length > 1 ? await readTogether(blobs) : undefined
+  const isCached = all !== undefined && cached.bytes < cachedBytesMax
+  if (isCached) for (const { length } of all.values()) cached.bytes += length
   return Promise.all(
     opened.map(async (one, at) => {
       if (!(one instanceof Blob)) return one
       const whole = all?.get(one)
-      return readOne(group[at]!.path, isKept ? whole! : one, whole).then(
+      return readOne(group[at]!.path, isCached ? whole! : one, whole).then(
         (read) => {
           const time = one instanceof File ? one.lastModified : 0
           return time > 0 ? { ...read, modifiedEpochUs: time * 1_000 } : read
@@ -126,12 +130,14 @@ async function readFresh(group: readonly DroppedFile[], kept: Kept): Promise<Rea
   )
 }
 
-/** Undefined when one of them cannot be read, or has another size by now. */
-async function togetherOf(
+/**
+ * Reads several files as one blob. Returns undefined if one is unreadable or its size has changed.
+ */
+async function readTogether(
   blobs: readonly Blob[],
 ): Promise<ReadonlyMap<Blob, Uint8Array<ArrayBuffer>> | undefined> {
   const size = blobs.reduce((sum, blob) => sum + blob.size, 0)
-  // They may have grown since they were dropped.
+  // The files may have grown since they were dropped.
   if (size > 2 * groupBytesMax) return undefined
   const bytes = await new Blob([...blobs]).arrayBuffer().catch(() => undefined)
   if (bytes?.byteLength !== size) return undefined
@@ -141,7 +147,7 @@ async function togetherOf(
   )
 }
 
-/** @param whole its bytes, if they are known */
+/** @param whole the file's bytes, if already read */
 async function readOne(
   path: string,
   file: Part['file'],
@@ -169,7 +175,9 @@ export async function bytesOf({ path, file, start, end }: Part): Promise<Uint8Ar
   }
 }
 
-/** Browsers do not tell modes: a program is known by how it begins. */
+/**
+ * Detects an executable by its shebang or ELF header, because browsers do not expose file modes.
+ */
 function isProgram(bytes: Uint8Array): boolean {
   const [a, b, c, d] = bytes
   return (a === 0x23 && b === 0x21) || (a === 0x7f && b === 0x45 && c === 0x4c && d === 0x46)

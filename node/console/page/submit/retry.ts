@@ -1,13 +1,12 @@
-// Goes on by itself with what a lost connection has stopped, for as long as somebody may wait for
-// it.
+// Retries an operation after a lost connection, with backoff and a limited number of attempts.
 
 const waitsMs = [1_000, 2_000, 5_000, 10_000, 20_000, 30_000]
 const triesMax = 25
 
 export interface Trying {
-  /** Whether the error tells that trying again is of no use. */
+  /** Whether the error is permanent, so that a retry is pointless. */
   isFinal(error: unknown): boolean
-  /** It does not answer now. */
+  /** Called after each failed attempt that will be retried. */
   lost(): void
   wait(milliseconds: number): Promise<void>
 }

@@ -1,34 +1,38 @@
-// Sends a job whose answer may get lost: the same signed text goes out again then, of which a site
-// makes one job. A text signed anew would make a second one, which is paid as well.
+// Makes job submission idempotent. If a response is lost, the same signed text is sent again and
+// the site creates only one job. A newly signed text would create a second job, which is also
+// charged.
 
-export interface Way<Signed, Answer> {
-  send(signed: Signed): Promise<Answer>
-  /** Whether the error tells what the site did; a broken connection tells nothing. */
+export interface Way<Signed, Reply> {
+  send(signed: Signed): Promise<Reply>
+  /** Whether the error is a definite response. After a broken connection the outcome is unknown. */
   isAnswer(error: unknown): boolean
-  /** Of a text that was sent and is not what is wanted now. @throws when its job is there */
+  /** Abandons a sent text that is no longer wanted. @throws if its job was created */
   letGo(signed: Signed): Promise<void>
 }
 
-/** @returns sends what `sign` gives, or what was signed for the same `content` before */
-export function sendOnce<Signed, Answer>({
+/**
+ * @returns a function that sends the result of `sign`, or the text signed earlier for the same
+ * `content`
+ */
+export function sendOnce<Signed, Reply>({
   send,
   isAnswer,
   letGo,
-}: Way<Signed, Answer>): (content: string, sign: () => Promise<Signed>) => Promise<Answer> {
+}: Way<Signed, Reply>): (content: string, sign: () => Promise<Signed>) => Promise<Reply> {
   let open: { readonly content: string; readonly signed: Signed } | undefined
-  const answered = async <Result>(asked: Promise<Result>): Promise<Result> => {
+  const settle = async <Result>(request: Promise<Result>): Promise<Result> => {
     try {
-      const answer = await asked
+      const response = await request
       open = undefined
-      return answer
+      return response
     } catch (error) {
       if (isAnswer(error)) open = undefined
       throw error
     }
   }
   return async (content, sign) => {
-    if (open && open.content !== content) await answered(letGo(open.signed))
+    if (open && open.content !== content) await settle(letGo(open.signed))
     open ??= { content, signed: await sign() }
-    return answered(send(open.signed))
+    return settle(send(open.signed))
   }
 }

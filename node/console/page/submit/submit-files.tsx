@@ -1,4 +1,5 @@
-// The files that go along with a job: dropped or chosen, counted before anything is sent.
+// The input files section of the submit form. Dropped or selected files are counted before anything
+// is uploaded.
 
 import { useMemo, useRef } from 'preact/hooks'
 import { formatBytes } from '../../../../protocol/base/units.ts'
@@ -15,7 +16,7 @@ export interface Kept {
   readonly sizeBytes: number
 }
 
-/** The site has them no longer. */
+/** Inputs of an earlier job that the site no longer stores. */
 export interface Gone {
   readonly job: string
   readonly sizeBytes: number
@@ -34,12 +35,12 @@ export function Files({
   ahead: Ahead
   again: Kept | undefined
   gone: Gone | undefined
-  /** What the script wants to bring along. */
+  /** Inputs that the script requires but that were not added. */
   missing: readonly string[]
-  take: (came: Dropped) => Promise<void>
+  take: (added: Dropped) => Promise<void>
   change: (part: { dropped?: Dropped; again?: undefined; gone?: undefined }) => void
 }): Shown {
-  const [files, folder] = [useRef<HTMLInputElement>(null), useRef<HTMLInputElement>(null)]
+  const [files, directory] = [useRef<HTMLInputElement>(null), useRef<HTMLInputElement>(null)]
   const chosen = (event: Event): void => {
     const input = event.target as HTMLInputElement
     void take(fromChosen(input.files ?? [])).then(() => (input.value = ''))
@@ -48,31 +49,31 @@ export function Files({
   return (
     <div class="drop">
       <p>
-        Files that go along: drop them here, or choose{' '}
+        Input files: drop them here, or choose{' '}
         <button type="button" class="link" onClick={() => files.current!.click()}>
           files
         </button>{' '}
         or{' '}
-        <button type="button" class="link" onClick={() => folder.current!.click()}>
-          a folder
+        <button type="button" class="link" onClick={() => directory.current!.click()}>
+          a directory
         </button>
         .
       </p>
       <input type="file" multiple hidden ref={files} onChange={chosen} />
-      <input type="file" webkitdirectory hidden ref={folder} onChange={chosen} />
+      <input type="file" webkitdirectory hidden ref={directory} onChange={chosen} />
       {gone && (
         <p class="refusal">
           The site no longer has the inputs of {gone.job.slice(0, 4)} ({formatBytes(gone.sizeBytes)}
           ): add them here, or{' '}
           <button type="button" class="link" onClick={() => change({ gone: undefined })}>
-            hand in without them
+            submit without them
           </button>
           .
         </p>
       )}
       {missing.map((path) => (
         <p class="refusal" key={path}>
-          The script brings {plain(path)} along: add it here.
+          The script requires {plain(path)} as an input: add it here.
         </p>
       ))}
       {(items.length > 0 || again) && (
@@ -81,10 +82,10 @@ export function Files({
             <li>
               <b>inputs of {again.job.slice(0, 4)}</b>{' '}
               <span class="note">
-                {plural(again.files, 'file')}, {formatBytes(again.sizeBytes)}, still here
+                {plural(again.files, 'file')}, {formatBytes(again.sizeBytes)}, already uploaded
               </span>{' '}
               <button type="button" class="link" onClick={() => change({ again: undefined })}>
-                leave out<span class="unseen"> the inputs of {again.job.slice(0, 4)}</span>
+                Remove<span class="unseen"> the inputs of {again.job.slice(0, 4)}</span>
               </button>
             </li>
           )}
@@ -100,22 +101,24 @@ export function Files({
                 class="link"
                 onClick={() => change({ dropped: without(dropped, item.name) })}
               >
-                leave out<span class="unseen"> {plain(item.name)}</span>
+                Remove<span class="unseen"> {plain(item.name)}</span>
               </button>
             </li>
           ))}
         </ul>
       )}
-      {items.length + dropped.leftOut.length > 0 && <Told dropped={dropped} ahead={ahead} />}
+      {items.length + dropped.leftOut.length > 0 && (
+        <UploadSummary dropped={dropped} ahead={ahead} />
+      )}
     </div>
   )
 }
 
 const namesMax = 100
 
-/** What will be sent, and what is not as one may think. */
-function Told({ dropped, ahead }: { dropped: Dropped; ahead: Ahead }): Shown {
-  const told = useMemo(() => {
+/** Summarizes the upload, and lists skipped and empty files. */
+function UploadSummary({ dropped, ahead }: { dropped: Dropped; ahead: Ahead }): Shown {
+  const summary = useMemo(() => {
     const { files, leftOut } = dropped
     const isSystem = ({ why }: { why: string }): boolean => why === ofTheSystem
     return {
@@ -125,7 +128,7 @@ function Told({ dropped, ahead }: { dropped: Dropped; ahead: Ahead }): Shown {
       missed: leftOut.filter((one) => !isSystem(one)),
     }
   }, [dropped])
-  const { bytes, empty, system, missed } = told
+  const { bytes, empty, system, missed } = summary
   const list = (title: string, all: Dropped['leftOut'], style = ''): Shown | false =>
     all.length > 0 && (
       <details>
@@ -145,11 +148,11 @@ function Told({ dropped, ahead }: { dropped: Dropped; ahead: Ahead }): Shown {
   return (
     <>
       <p role="status">{aheadText(dropped.files.length, bytes, ahead)}</p>
-      {list(`${plural(missed.length, 'file')} cannot come along`, missed, 'refusal')}
+      {list(`${plural(missed.length, 'file')} cannot be uploaded`, missed, 'refusal')}
       {list(`${plural(empty.length, 'file')} ${empty.length === 1 ? 'is' : 'are'} empty`, empty)}
-      {list(`${plural(system.length, 'file')} of the system left out`, system)}
+      {list(`${plural(system.length, 'system file')} skipped`, system)}
       {dropped.files.some(({ path }) => path.includes('/')) && (
-        <p class="note">Links in a folder stay here: browsers do not show them to pages.</p>
+        <p class="note">Symbolic links in a directory are skipped: browsers do not expose them.</p>
       )}
     </>
   )

@@ -1,5 +1,5 @@
-// Hands a job in as `gridnode submit` does: its files first, then the job and its wishes, signed by
-// the browser's own key.
+// Submits a job as `gridnode submit` does: uploads its files, then sends the job and its
+// constraints, signed with the browser's key.
 
 import type { DraftJob, TreeResponse } from '../../../http/api/drafts.ts'
 import type { NodeInfo, SubmitResponse } from '../../../http/api/jobs.ts'
@@ -22,25 +22,28 @@ export async function handIn(
     dropped,
     again,
     choice,
-    tell,
+    onProgress,
     lost,
   }: {
     readonly dropped: Dropped
     readonly again: TreeResponse | undefined
     readonly choice: Choice | undefined
-    readonly tell: Progress
-    /** The connection is gone while files are sent. */
+    readonly onProgress: Progress
+    /** Called when the connection is lost during the upload. */
     lost(): void
   },
 ): Promise<SubmitResponse> {
-  const inputs = await upload(dropped, again, tell, lost)
+  const inputs = await upload(dropped, again, onProgress, lost)
   return sendSigned(JSON.stringify([draft, inputs, choice]), () => signed(draft, inputs, choice))
 }
 
 interface Signed {
   readonly id: string
   readonly note: string
-  /** The wishes for an `alter`, which counts for minutes only and is signed as it is sent. */
+  /**
+   * Constraints for an `alter` request, which is valid only for minutes and so is signed when it is
+   * sent.
+   */
   readonly change: Members
 }
 
@@ -51,7 +54,7 @@ async function signed(
 ): Promise<Signed> {
   const { user, key, at } = signerNow()
   const { document, wishes } = timed(draft, at)
-  const change = { ...(await heeded(wishes)), ...(choice && changeOf(choice)) }
+  const change = { ...(await supportedConstraints(wishes)), ...(choice && changeOf(choice)) }
   const { id, note } = await signedNote(
     'job',
     {
@@ -65,7 +68,7 @@ async function signed(
   return { id: id.slice(0, 12), note, change }
 }
 
-/** These do not tell what the site has done or would do. */
+/** Error codes after which the outcome of a request is unknown. */
 const unclear = ['timeout', 'internal', 'stopping', 'proxy']
 
 export function isAnswer(error: unknown): boolean {
@@ -95,23 +98,23 @@ const sendSigned = sendOnce<Signed, SubmitResponse>({
     return ask<SubmitResponse>('v1/jobs', { body: { job: note, alter } })
   },
   async letGo({ id }) {
-    const isThere = await ask(`v1/jobs/${id}`).then(
+    const exists = await ask(`v1/jobs/${id}`).then(
       () => true,
       (error: unknown) => {
         if (error instanceof Refused && error.code === 'not_found') return false
         throw error
       },
     )
-    if (!isThere) return
+    if (!exists) return
     throw new Refused(
       'conflict',
-      `Job ${id}, which you handed in before this change, has arrived. ` +
-        'Submit once more to hand this one in besides.',
+      `Job ${id}, which you submitted before this change, was created. Submit again to create ` +
+        'this job as well.',
     )
   },
 })
 
-/** Nothing is handed in. */
+/** Requests quotes for a draft without submitting it. */
 export function quote(draft: DraftJob, sizeBytes: number): Promise<QuoteResponse> {
   const { document, wishes } = timed(draft, signerNow().at)
   const { notify: _, notify_to: __, ...rest } = wishes
@@ -120,16 +123,19 @@ export function quote(draft: DraftJob, sizeBytes: number): Promise<QuoteResponse
   })
 }
 
-/** A site that sends no messages refuses wishes for them. */
-async function heeded(constraints: Members): Promise<Members> {
+/**
+ * Removes the notification options if the site sends no notifications, because it would reject
+ * them.
+ */
+async function supportedConstraints(constraints: Members): Promise<Members> {
   if (!('notify' in constraints)) return constraints
   const { notify: _, notify_to: __, ...rest } = constraints
   return (await ask<NodeInfo>('v1/info')).tellsOwners ? constraints : rest
 }
 
-/** What taking a plan means, as for `gridnode submit --take`. */
+/** Returns the constraints that select a plan, as `gridnode submit --take` does. */
 function changeOf({ plan, madeEpochMs }: Choice): Members {
-  // A site may have a slot less for a moment.
+  // Adds a margin, because a site may briefly have one slot fewer.
   const whole = Math.ceil(((plan.doneEpochMs - madeEpochMs) / 1_000) * 1.05) + 60
   return { sites: plan.sites.map(({ site }) => site), budget: plan.atMost, whole }
 }

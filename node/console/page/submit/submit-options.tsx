@@ -1,4 +1,5 @@
-// The options of a job outside its script, each with what counts now and from which line.
+// The option fields of the submit form. Each shows the effective value and the script line that
+// sets it.
 
 import type { AskLine } from '../../../../protocol/scripts/options/prompts.ts'
 import type { DraftResponse, DraftRow } from '../../../http/api/drafts.ts'
@@ -9,7 +10,7 @@ import { answerIn, withAnswer, withoutAnswers } from './prompt-values.ts'
 interface Field {
   readonly option: string
   readonly label: string
-  /** What `gridnode explain` calls it. */
+  /** Row name in `gridnode explain`. */
   readonly what?: string
   readonly isList?: true
   readonly words?: readonly string[]
@@ -25,7 +26,7 @@ const first: readonly Field[] = [
   { option: 'budget', label: 'budget', example: '50 cr' },
   {
     option: 'out',
-    label: 'outputs, one pattern a line',
+    label: 'outputs, one pattern per line',
     isList: true,
     example: 'all new and changed files',
   },
@@ -36,25 +37,25 @@ const further: readonly Field[] = [
   { option: 'project', label: 'project' },
   { option: 'sites', label: 'sites' },
   { option: 'policy', label: 'policy', words: ['balanced', 'cheapest', 'soonest'] },
-  { option: 'place', label: 'place', words: ['anywhere', 'home', 'remote'] },
+  { option: 'place', label: 'placement', words: ['anywhere', 'home', 'remote'] },
   { option: 'require', label: 'require', example: 'cores_total >= 64' },
   { option: 'rank', label: 'rank', example: 'speed_permille' },
   { option: 'allocation', label: 'allocation' },
-  { option: 'at-most', label: 'a bid may ask', what: 'at most', example: 'core-hour=2' },
-  { option: 'sites-max', label: 'sites at a time', what: 'sites at a time' },
-  { option: 'after', label: 'after other jobs', example: 'afterok:3f2a' },
-  { option: 'begin', label: 'not before', example: '16:00' },
-  { option: 'start-by', label: 'started by', what: 'start by', example: 'now+2hours' },
-  { option: 'deadline', label: 'done by', what: 'done by', example: 'tomorrow' },
+  { option: 'at-most', label: 'max price', what: 'at most', example: 'core-hour=2' },
+  { option: 'sites-max', label: 'max sites', what: 'sites at a time' },
+  { option: 'after', label: 'dependencies', example: 'afterok:3f2a' },
+  { option: 'begin', label: 'earliest start', example: '16:00' },
+  { option: 'start-by', label: 'start by', what: 'start by', example: 'now+2hours' },
+  { option: 'deadline', label: 'deadline', what: 'done by', example: 'tomorrow' },
   { option: 'late', label: 'late tasks', what: 'late tasks', words: ['end', 'finish'] },
   { option: 'start-within', label: 'start within', what: 'start within' },
   { option: 'priority', label: 'priority' },
-  { option: 'licences', label: 'licences', example: 'matlab:2' },
-  { option: 'notify', label: 'tell me of', example: 'end,fail' },
-  { option: 'notify-to', label: 'by mail to' },
-  { option: 'env', label: 'variables, a line each', what: 'variables', isList: true },
+  { option: 'licences', label: 'licenses', example: 'matlab:2' },
+  { option: 'notify', label: 'notify on', example: 'end,fail' },
+  { option: 'notify-to', label: 'mail address' },
+  { option: 'env', label: 'environment variables, one per line', what: 'variables', isList: true },
 ]
-/** What `gridnode explain` calls them. */
+/** The `gridnode explain` rows that have a field in the form. */
 export const ownFields: ReadonlySet<string> = new Set(
   [...first, ...further].map(({ option, what }) => what ?? option),
 )
@@ -64,16 +65,16 @@ interface Change {
   args?: string
 }
 
-/** How a page says that an option of this name is to be used. */
+/** Returns the label of the button that leads to an option's field. */
 export function wayTo(option: string): string {
-  if (option === 'require') return 'say what it needs'
-  if (option === 'sites') return 'name sites'
+  if (option === 'require') return 'set requirements'
+  if (option === 'sites') return 'set sites'
   const field = [...first, ...further].find((one) => one.option === option)
   return `set ${field?.label ?? option}`
 }
 
-/** What the script itself asks for. */
-function Questions({
+/** Shows a field for each prompt that the script declares. */
+function Prompts({
   asks,
   options,
   draft,
@@ -85,16 +86,18 @@ function Questions({
   change: (part: Change) => void
 }): Shown {
   return (
-    <div class="form questions">
-      {asks.map((ask) => {
-        const { name, question, value, range, choices } = ask
+    <div class={['form', 'questions'].join(' ')}>
+      {asks.map((prompt) => {
+        const { name, question, value, range, choices } = prompt
         const wrong = draft?.wrong[name]
         const shared = {
           name: `ask ${name}`,
-          value: answerIn(options, ask),
+          value: answerIn(options, prompt),
           'aria-invalid': wrong ? true : undefined,
           onInput: (event: Event) =>
-            change({ options: withAnswer(options, ask, (event.target as HTMLInputElement).value) }),
+            change({
+              options: withAnswer(options, prompt, (event.target as HTMLInputElement).value),
+            }),
         }
         return (
           <label key={name} class="wide">
@@ -139,24 +142,24 @@ interface Given {
   readonly change: (part: Change) => void
 }
 
-/** Those that most jobs need, and what the script asks. */
+/** Shows the script's prompts and the most common options. */
 export function Options(given: Given): Shown {
   const { options, draft, change } = given
   const asks = draft?.asks ?? []
   return (
     <>
-      {asks.length > 0 && <Questions asks={asks} options={options} draft={draft} change={change} />}
+      {asks.length > 0 && <Prompts asks={asks} options={options} draft={draft} change={change} />}
       <div class="form">{fieldsOf(first, given)}</div>
     </>
   )
 }
 
-/** All others, folded; what is said in them is seen all the same. */
+/** Shows the remaining options in a collapsed section, whose summary lists those that are set. */
 export function MoreOptions({ args, ...given }: Given & { args: string }): Shown {
   const { options, draft, change } = given
-  const said = withoutAnswers(options, draft?.asks ?? [])
+  const entered = withoutAnswers(options, draft?.asks ?? [])
   const set = further.flatMap(({ option, label }) => {
-    const value = said[option] ?? ''
+    const value = entered[option] ?? ''
     return value === '' ? [] : [`${label} ${value.replaceAll('\n', ', ')}`]
   })
   if (args !== '') set.push(`arguments ${args}`)
@@ -173,7 +176,7 @@ export function MoreOptions({ args, ...given }: Given & { args: string }): Shown
       <div class="form">
         {fieldsOf(further, given)}
         <label>
-          <span>arguments of the script</span>
+          <span>script arguments</span>
           <input
             value={args}
             onInput={(event: Event) => change({ args: (event.target as HTMLInputElement).value })}
@@ -219,10 +222,10 @@ function Input({
     value: value,
     'aria-invalid': wrong ? true : undefined,
     onInput: (event: Event) => set((event.target as HTMLInputElement).value),
-    // What the script says counts as much as what is typed here.
+    // Highlights a value set by the script, which is as effective as one typed here.
     class: row?.from === 'line' ? 'from-script' : undefined,
   }
-  const side = row?.from === 'line' ? `line ${row.line}` : example && `such as ${example}`
+  const side = row?.from === 'line' ? `line ${row.line}` : example && `e.g. ${example}`
   return (
     <label class={isList && 'wide'}>
       <span>

@@ -1,5 +1,5 @@
-// Hands jobs in: a script, the files that go along, and options as on the command line. What the
-// site understands is shown while one writes, and nothing is sent before one says so.
+// The Submit page: a script, input files and the options of the command line. The parsed request is
+// shown while the user types, and no job or file is sent until the user submits.
 
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { formatBytes } from '../../../../protocol/base/units.ts'
@@ -29,9 +29,9 @@ import { useAhead } from './use-upload-check.ts'
 interface Written extends DraftText {
   readonly dropped: Dropped
   readonly again?: (AgainResponse['inputs'] & { readonly job: string }) | undefined
-  /** Inputs of an earlier job that the site has no longer. */
+  /** Inputs of an earlier job that the site no longer stores. */
   readonly gone?: Gone | undefined
-  /** What is not taken over from it. */
+  /** Settings of the earlier job that were not copied. */
   readonly leftOut?: readonly string[] | undefined
 }
 
@@ -42,45 +42,45 @@ const empty: Written = {
   options: {},
   dropped: nothingDropped,
 }
-/** What a job has from an earlier one. */
-const notAgain = { again: undefined, gone: undefined, leftOut: undefined }
-/** Whoever looks at another page finds it again. */
-let kept = empty
+/** Clears the fields that come from an earlier job. */
+const noEarlierJob = { again: undefined, gone: undefined, leftOut: undefined }
+/** Preserves the form while the user visits other pages. */
+let saved = empty
 const hint = '#!/bin/sh\n\nWrite or paste a script,\nor drop its file.'
 const scriptBytesMax = 1024 * 1024
-const lookedAtMax = 20
+const candidatesMax = 20
 
 export function Submit({ place: { query } }: { place: Place }): Shown {
-  const [written, setWritten] = useState(kept)
+  const [written, setWritten] = useState(saved)
   const [problem, setProblem] = useState<Refused>()
   const [progress, setProgress] = useState('')
   const [prices, setPrices] = useState<QuoteResponse>()
   const [choice, setChoice] = useState<Choice>()
   const area = useRef<HTMLTextAreaElement>(null)
   const change = (part: Partial<Written>): void => {
-    kept = { ...kept, ...part }
-    setWritten(kept)
-    if (!('dropped' in part)) forgetPrices()
+    saved = { ...saved, ...part }
+    setWritten(saved)
+    if (!('dropped' in part)) clearPrices()
   }
-  const forgetPrices = (): void => {
+  const clearPrices = (): void => {
     setPrices(undefined)
     setChoice(undefined)
   }
   const [before, setBefore] = useState<Written>()
   const begin = ({ options, ...template }: Template): void => {
-    setBefore(kept.script.trim() === '' ? undefined : kept)
-    change({ ...notAgain, ...template, options: typedOf(options) })
+    setBefore(saved.script.trim() === '' ? undefined : saved)
+    change({ ...noEarlierJob, ...template, options: typedOf(options) })
   }
   const templates = useTemplates(begin)
   const undo =
     before &&
     ((): void => {
       setBefore(undefined)
-      change({ ...notAgain, ...before })
+      change({ ...noEarlierJob, ...before })
     })
-  useAgain(query, change, setProblem)
+  useResubmit(query, change, setProblem)
   const { draft, isPresent } = useDraft(written)
-  // There may be a hundred thousand, and a key is pressed every now and then.
+  // Memoized, because there may be 100,000 files and every keystroke renders the page.
   const files = useMemo(
     () => placed(written.dropped, draft?.inputs ?? []),
     [written.dropped, draft?.inputs],
@@ -94,32 +94,32 @@ export function Submit({ place: { query } }: { place: Place }): Shown {
     setProblem(
       cause instanceof Refused
         ? cause
-        : new Refused('away', 'The site does not answer. What is written here stays; try again.'),
+        : new Refused('away', 'The site is not responding. Your input is preserved; try again.'),
     )
 
   const drop = async (event: DragEvent): Promise<void> => {
     event.preventDefault()
     if (!event.dataTransfer) return
-    // Nothing is handed in before all of a large folder is known.
-    setProgress('looking at the files')
-    const tell = seldom((files: number) => setProgress(`looking at ${plural(files, 'file')}`))
-    await take(await fromDrop(event.dataTransfer.items, tell))
+    // Disables submission until a large directory has been listed completely.
+    setProgress('scanning files')
+    const onProgress = seldom((files: number) => setProgress(`scanning ${plural(files, 'file')}`))
+    await take(await fromDrop(event.dataTransfer.items, onProgress))
     setProgress('')
   }
-  const take = async (came: Dropped): Promise<void> => {
-    const found = kept.script === '' ? await scriptAmong(came) : undefined
-    if (!found) return change({ dropped: joined(kept.dropped, came) })
+  const take = async (added: Dropped): Promise<void> => {
+    const found = saved.script === '' ? await scriptAmong(added) : undefined
+    if (!found) return change({ dropped: joined(saved.dropped, added) })
     const { path, script } = found
-    const files = came.files.filter((file) => file.path !== path)
-    change({ script, fileName: path, dropped: joined(kept.dropped, { ...came, files }) })
+    const files = added.files.filter((file) => file.path !== path)
+    change({ script, fileName: path, dropped: joined(saved.dropped, { ...added, files }) })
   }
   const price = async (): Promise<void> => {
-    setProgress('asking the sites')
+    setProgress('requesting quotes')
     try {
-      const asked = { of: kept, draft: draft! }
-      const answer = await quote(draft!.job!, sizeBytes)
-      // A plan for what was written before is none for what is written now.
-      if (isOf(asked, kept)) setPrices(answer)
+      const quoted = { of: saved, draft: draft! }
+      const response = await quote(draft!.job!, sizeBytes)
+      // Discards quotes for an outdated draft.
+      if (isOf(quoted, saved)) setPrices(response)
       setProblem(undefined)
     } catch (cause) {
       fail(cause)
@@ -127,18 +127,18 @@ export function Submit({ place: { query } }: { place: Place }): Shown {
     setProgress('')
   }
   const submit = async (): Promise<void> => {
-    setProgress('handing in')
+    setProgress('submitting')
     try {
       const { job } = await handIn(draft!.job!, {
         dropped: files,
         again: written.again,
         choice,
-        tell: seldom((step, done, total) =>
+        onProgress: seldom((step, done, total) =>
           setProgress(`${step} ${formatBytes(done)} of ${formatBytes(total)}`),
         ),
-        lost: () => setProgress('the site does not answer; this goes on by itself'),
+        lost: () => setProgress('the site is not responding; retrying'),
       })
-      kept = empty
+      saved = empty
       location.hash = linkTo(`jobs/${job}`)
     } catch (cause) {
       fail(cause)
@@ -148,8 +148,8 @@ export function Submit({ place: { query } }: { place: Place }): Shown {
   const isReady =
     isPresent && draft?.job !== undefined && !gone && missing.length === 0 && progress === ''
   const toLine = (line: number): void => markLine(area.current!, line)
-  /** Goes to the field that says for all sites what a line says for one. */
-  const answer = (option: string, value?: string): void => {
+  /** Sets or focuses the portable option that replaces a site-specific script line. */
+  const applyOption = (option: string, value?: string): void => {
     if (value !== undefined) return change({ options: { ...written.options, [option]: value } })
     const field = document.querySelector<HTMLInputElement>(`.form [name="${option}"]`)!
     field.closest('details')?.setAttribute('open', '')
@@ -188,15 +188,15 @@ export function Submit({ place: { query } }: { place: Place }): Shown {
             change={change}
           />
           {written.leftOut && (
-            <p class="note">Not taken over from the earlier job: {written.leftOut.join(', ')}.</p>
+            <p class="note">Not copied from the earlier job: {written.leftOut.join(', ')}.</p>
           )}
         </section>
         <section>
-          <Understood draft={draft} toLine={toLine} answer={answer} />
+          <Understood draft={draft} toLine={toLine} applyOption={applyOption} />
           <Options options={written.options} draft={draft} change={change} />
           {prices ? (
             <Plans
-              answer={prices}
+              response={prices}
               taken={choice?.plan.number}
               take={(plan: Choice['plan'] | undefined) =>
                 setChoice(plan && { plan, madeEpochMs: prices.madeEpochMs })
@@ -233,7 +233,7 @@ export function Submit({ place: { query } }: { place: Place }): Shown {
               label="save as a template"
               name={templates.present || written.options['name'] || written.fileName}
               isReady={written.script.trim() !== ''}
-              give={(name: string) => {
+              onSave={(name: string) => {
                 const { script, fileName, args, options } = written
                 void templates.change({
                   name,
@@ -260,18 +260,18 @@ export function Submit({ place: { query } }: { place: Place }): Shown {
   )
 }
 
-const priceEachMs = 30_000
+const priceRefreshMs = 30_000
 
-/** What the site understands of it. The last answer stays in sight until the next one is there. */
+/** Has the daemon parse the draft. The last response stays visible until the next one arrives. */
 function useDraft(written: Written): { draft?: DraftResponse; isPresent: boolean } {
   const [last, setLast] = useState<Understanding>()
   const { script, fileName, args, options } = written
-  const [asked, setAsked] = useState(0)
-  // Prices change while nobody types.
+  const [refreshes, setRefreshes] = useState(0)
+  // Refreshes periodically, because prices change even if the draft does not.
   useEffect(() => {
     const timer = setInterval(() => {
-      if (document.visibilityState === 'visible') setAsked((before) => before + 1)
-    }, priceEachMs)
+      if (document.visibilityState === 'visible') setRefreshes((before) => before + 1)
+    }, priceRefreshMs)
     return () => clearInterval(timer)
   }, [])
   useEffect(() => {
@@ -281,15 +281,15 @@ function useDraft(written: Written): { draft?: DraftResponse; isPresent: boolean
       signal: stop.signal,
       ask: (body) => ask<DraftResponse>('v1/view/draft', { signal: stop.signal, body }),
       isAnswer,
-    }).then((answer) => {
-      if (answer) setLast(answer)
+    }).then((response) => {
+      if (response) setLast(response)
     })
     return () => stop.abort()
-  }, [script, fileName, args, options, asked])
+  }, [script, fileName, args, options, refreshes])
   return { ...(last && { draft: last.draft }), isPresent: isOf(last, written) }
 }
 
-/** As the fields have them: several of a name a line each. */
+/** Converts options to field values, with repeated options on separate lines. */
 function typedOf(options: Template['options']): Readonly<Record<string, string>> {
   return Object.fromEntries(
     [...Map.groupBy(options, ({ name }) => name)].map(([name, all]) => [
@@ -299,25 +299,25 @@ function typedOf(options: Template['options']): Readonly<Record<string, string>>
   )
 }
 
-/** Fills the page with what an earlier job was, or some tasks of it. */
-function useAgain(
+/** Prefills the form from an earlier job, or from some of its tasks. */
+function useResubmit(
   query: Place['query'],
   change: (part: Partial<Written>) => void,
   fail: (error: Refused) => void,
 ): void {
-  const asked = (name: string): string => query.get(name) ?? ''
-  const [job, tasks] = [asked('again'), asked('tasks')]
+  const param = (name: string): string => query.get(name) ?? ''
+  const [job, tasks] = [param('again'), param('tasks')]
   const sizes = Object.fromEntries(
     ['cores', 'memory', 'gpus', 'walltime'].flatMap((name) =>
-      asked(name) ? [[name, asked(name)]] : [],
+      param(name) ? [[name, param(name)]] : [],
     ),
   )
   useEffect(() => {
     if (job === '') return
     ask<AgainResponse>(`v1/view/jobs/${job}/again`).then(
-      (answer) => {
-        const { script, args, options, inputs, inputsGone, leftOut } = answer
-        kept = empty
+      (response) => {
+        const { script, args, options, inputs, inputsGone, leftOut } = response
+        saved = empty
         change({
           script,
           args,
@@ -334,12 +334,12 @@ function useAgain(
   }, [job, tasks, JSON.stringify(sizes)])
 }
 
-/** The one script that was dropped beside folders and other files. */
+/** Returns the script among the dropped top-level files, if there is exactly one. */
 async function scriptAmong({
   files,
 }: Dropped): Promise<{ readonly path: string; readonly script: string } | undefined> {
   const near = files.filter(({ path, bytes }) => !path.includes('/') && bytes <= scriptBytesMax)
-  if (near.length > lookedAtMax) return undefined
+  if (near.length > candidatesMax) return undefined
   const read = await Promise.all(
     near.map(async ({ path, open }) => ({
       path,
@@ -352,7 +352,7 @@ async function scriptAmong({
   return more.length === 0 ? first : undefined
 }
 
-/** The text of a file that looks like a script. */
+/** Returns the text of a file if it looks like a script. */
 async function scriptIn(file: Blob): Promise<string | undefined> {
   if (file.size === 0 || file.size > scriptBytesMax) return undefined
   try {

@@ -1,5 +1,5 @@
-// The words of the page that hands jobs in: what a script asks for, when it would start, what it
-// may cost.
+// Formats the text of the Submit page: a script's resource request, its expected start and its
+// cost.
 
 import { formatBytes, formatDuration, formatPermille } from '../../../../protocol/base/units.ts'
 import type { Dialect } from '../../../../protocol/rules/jobs/job.ts'
@@ -15,7 +15,10 @@ const dialects: Readonly<Record<Dialect, string>> = {
   grid_engine: 'a Grid Engine script',
 }
 
-/** `Understood as a Slurm script: 8 tasks, each 4 cores, 16 GiB and at most 2h.` */
+/**
+ * Summarizes a draft, such as `Parsed as a Slurm script: 8 tasks, each with 4 cores, 16 GiB for at
+ * most 2h.`
+ */
 export function understoodText({ dialect, job, prices }: DraftResponse): string {
   if (!job) return ''
   const {
@@ -35,10 +38,10 @@ export function understoodText({ dialect, job, prices }: DraftResponse): string 
   const size = `${tasks === 1 ? '1 task with' : `${plural(tasks, 'task')}, each with`} ${
     each
   } for at most ${formatDuration(walltime ?? 0)}`
-  return dialect ? `Understood as ${dialects[dialect]}: ${size}.` : `It asks for ${size}.`
+  return dialect ? `Parsed as ${dialects[dialect]}: ${size}.` : `The job requests ${size}.`
 }
 
-/** `now`, `4 of 12 now, 1.5x as fast` */
+/** Describes the expected start, such as `now` or `4 of 12 now, 1.5x as fast`. */
 export function startText({ slots, queued, speedPermille }: DraftPrice, tasks: number): string {
   const start =
     slots >= tasks
@@ -46,20 +49,23 @@ export function startText({ slots, queued, speedPermille }: DraftPrice, tasks: n
       : slots > 0
         ? `${grouped(slots)} of ${grouped(tasks)} now`
         : queued > 0
-          ? `behind ${plural(queued, 'task')}`
+          ? `after ${plural(queued, 'queued task')}`
           : 'when cores are free'
   return speedPermille === 1_000 ? start : `${start}, ${formatPermille(speedPermille)}x as fast`
 }
 
-/** `Submit 1 job, at most 6.42 cr by today's prices`: its budget is the limit for ever. */
+/**
+ * Returns a label such as `Submit 1 job, at most 6.42 cr at current prices`. Only the budget is a
+ * firm limit.
+ */
 export function submitLabel(prices: DraftPrices | undefined, planned?: string): string {
   if (!prices) return 'Submit'
   const { tasks, highest } = prices
   const job = tasks === 1 ? '1 job' : `1 job of ${grouped(tasks)} tasks`
-  return `Submit ${job}, at most ${hundredths(planned ?? highest)} cr by today's prices`
+  return `Submit ${job}, at most ${hundredths(planned ?? highest)} cr at current prices`
 }
 
-/** `1,204 files, 3.1 GiB; 2.9 GiB are there already` */
+/** Describes the upload, such as `1,204 files, 3.1 GiB; 2.9 GiB already uploaded`. */
 export function aheadText(
   files: number,
   bytes: number,
@@ -67,10 +73,10 @@ export function aheadText(
 ): string {
   const all = `${plural(files, 'file')}, ${formatBytes(bytes)}`
   if (bytes === 0) return all
-  if (!isOver) return `${all}; looked through ${Math.floor((readBytes / bytes) * 100)} %`
+  if (!isOver) return `${all}; scanned ${Math.floor((readBytes / bytes) * 100)} %`
   return hereBytes === 0
-    ? `${all} to send`
+    ? `${all} to upload`
     : hereBytes >= bytes
-      ? `${all}, all there already`
-      : `${all}; ${formatBytes(hereBytes)} are there already`
+      ? `${all}, all already uploaded`
+      : `${all}; ${formatBytes(hereBytes)} already uploaded`
 }

@@ -1,5 +1,4 @@
-// Templates to begin with: those of the site, and the person's own, which can be saved, renamed and
-// removed.
+// Job templates: the site's, and the user's own, which can be saved, renamed and removed.
 
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { Template, TemplateNames } from '../../../http/api/drafts.ts'
@@ -17,7 +16,7 @@ interface Change {
 
 export interface Templates {
   readonly names: TemplateNames
-  /** That of the person's own which was used or saved last. */
+  /** Name of the user's most recently used or saved template. */
   readonly present: string
   readonly problem: Refused | undefined
   use(name: string, whose: 'own' | 'site'): Promise<void>
@@ -34,7 +33,7 @@ export function useTemplates(begin: (template: Template) => void): Templates {
       setProblem(undefined)
     } catch (cause) {
       setProblem(
-        cause instanceof Refused ? cause : new Refused('away', 'The site does not answer.'),
+        cause instanceof Refused ? cause : new Refused('away', 'The site is not responding.'),
       )
     }
   }
@@ -59,7 +58,7 @@ export function useTemplates(begin: (template: Template) => void): Templates {
   }
 }
 
-/** @param undo gives back what a template has taken the place of */
+/** @param undo restores the input that a template replaced */
 export function TemplateList({
   templates,
   undo,
@@ -95,7 +94,7 @@ export function TemplateList({
         <NameDialog
           label="rename"
           name={name}
-          give={(now: string) => void change({ was: name, name: now })}
+          onSave={(now: string) => void change({ was: name, name: now })}
         />{' '}
         <button type="button" class="link" onClick={() => void change({ was: name })}>
           remove
@@ -106,18 +105,18 @@ export function TemplateList({
     <div class="templates">
       {site.length > 0 && (
         <p>
-          <span class="note">of the site</span> {site.map(link('site'))}
+          <span class="note">site templates</span> {site.map(link('site'))}
         </p>
       )}
       {own.length > 0 && (
         <p>
-          <span class="note">your own</span> {own.map(ownLink)}
+          <span class="note">your templates</span> {own.map(ownLink)}
         </p>
       )}
       {undo && (
         <p>
           <button type="button" class="link" onClick={undo}>
-            back to what was here before
+            restore previous input
           </button>
         </p>
       )}
@@ -126,23 +125,23 @@ export function TemplateList({
   )
 }
 
-/** A button that asks for a name first. */
+/** A button that prompts for a template name. */
 export function NameDialog({
   label,
   name,
-  give,
+  onSave,
   isReady = true,
 }: {
   label: string
   name: string
-  give: (name: string) => void
+  onSave: (name: string) => void
   isReady?: boolean
 }): Shown {
   const dialog = useRef<HTMLDialogElement>(null)
   const submit = (event: SubmitEvent): void => {
     const { elements } = event.target as HTMLFormElement
     const typed = (elements.namedItem('template') as HTMLInputElement).value.trim()
-    if (typed !== '') give(typed)
+    if (typed !== '') onSave(typed)
   }
   return (
     <>
@@ -157,12 +156,12 @@ export function NameDialog({
       <dialog ref={dialog} aria-label={label}>
         <form method="dialog" onSubmit={submit}>
           <label>
-            name of the template <Typed name="template" value={name} maxLength={60} required />
+            template name <Typed name="template" value={name} maxLength={60} required />
           </label>
           <p class="choices">
             <button class="plain strong">Save</button>{' '}
             <button type="button" class="plain" onClick={() => dialog.current!.close()}>
-              Leave it
+              Close
             </button>
           </p>
         </form>

@@ -1,15 +1,15 @@
-// Tells of progress a few times a second, so that thousands of files do not draw the page thousands
-// of times.
+// Throttles progress updates to a few per second, so that thousands of files do not cause thousands
+// of renders.
 
-const tellMs = 200
+const intervalMs = 200
 
-export function seldom<Words extends readonly unknown[]>(
-  tell: (...words: Words) => void,
-): (...words: Words) => void {
-  let toldMs = 0
-  return (...words) => {
-    if (performance.now() - toldMs < tellMs) return
-    toldMs = performance.now()
-    tell(...words)
+export function seldom<Args extends readonly unknown[]>(
+  callback: (...args: Args) => void,
+): (...args: Args) => void {
+  let lastCallMs = 0
+  return (...args) => {
+    if (performance.now() - lastCallMs < intervalMs) return
+    lastCallMs = performance.now()
+    callback(...args)
   }
 }

@@ -1,11 +1,11 @@
-// Times that a person has written, by their own clock, as the moments that a site is told.
+// Converts times entered in the user's time zone to the timestamps that are sent to the site.
 
 import type { DraftJob, LocalTime, Value } from '../../../http/api/drafts.ts'
 import { Refused } from '../shared/session.ts'
 
 export type Members = Readonly<Record<string, Value>>
 
-/** @throws Refused for one that is over */
+/** @throws Refused if a time is in the past */
 export function timed(
   { document, wishes, moments }: DraftJob,
   now: number,
@@ -14,8 +14,8 @@ export function timed(
   const times = Object.entries(others).map(([name, one]) => [name, timeOf(one, now)] as const)
   for (const [name, at] of times) {
     if (at > now) continue
-    const what = name === 'deadline_ms' ? 'done by' : 'start by'
-    throw new Refused('too_late', `${what}: that time is over; expected a time to come`)
+    const what = name === 'deadline_ms' ? 'deadline' : 'start by'
+    throw new Refused('too_late', `${what}: the time is in the past; expected a future time`)
   }
   return {
     document: { ...document, ...(begin && { begin_ms: timeOf(begin, now) }) },

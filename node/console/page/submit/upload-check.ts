@@ -1,11 +1,11 @@
-// Finds out, before anything is sent, how much of the files that go along the site has already, and
-// which of them the browser cannot read.
+// Determines, before the upload, how much of the input data the site already has and which files
+// the browser cannot read.
 
 import type { DroppedFile } from './dropped.ts'
 import { readAll, Unreadable } from './read-files.ts'
 
 export interface Ahead {
-  /** Bytes that were read so far, and that the site has of them. */
+  /** Bytes read so far. `hereBytes` is the part that the site already has. */
   readonly readBytes: number
   readonly hereBytes: number
   readonly isOver: boolean
@@ -13,7 +13,7 @@ export interface Ahead {
 
 export const notLooked: Ahead = { readBytes: 0, hereBytes: 0, isOver: false }
 
-const hashesPerQuestion = 4_096
+const hashesPerRequest = 4_096
 
 /** @returns the paths that cannot be read */
 export async function lookAhead(
@@ -23,14 +23,14 @@ export async function lookAhead(
     tell,
     signal,
   }: {
-    /** Which of these hashes the site lacks. */
+    /** Returns the hashes that the site lacks. */
     missing(hashes: readonly string[]): Promise<readonly string[]>
     tell(ahead: Ahead): void
     readonly signal: AbortSignal
   },
 ): Promise<readonly string[]> {
   const unreadable: string[] = []
-  /** By hash, with the bytes of all files that have it. */
+  /** Total size by chunk hash, over all files that contain the chunk. */
   const sizes = new Map<string, number>()
   let readBytes = 0
   await readAll(
@@ -49,8 +49,8 @@ export async function lookAhead(
   )
   let hereBytes = [...sizes.values()].reduce((sum, size) => sum + size, 0)
   const hashes = [...sizes.keys()]
-  for (let at = 0; at < hashes.length && !signal.aborted; at += hashesPerQuestion) {
-    const lacking = await missing(hashes.slice(at, at + hashesPerQuestion))
+  for (let at = 0; at < hashes.length && !signal.aborted; at += hashesPerRequest) {
+    const lacking = await missing(hashes.slice(at, at + hashesPerRequest))
     for (const hash of lacking) hereBytes -= sizes.get(hash)!
   }
   if (!signal.aborted) tell({ readBytes, hereBytes, isOver: true })

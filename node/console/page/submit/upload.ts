@@ -1,5 +1,5 @@
-// Brings the files of a job to the site: sends what the site lacks of them. An upload that broke
-// off goes on where it was.
+// Uploads the chunks of a job's input files that the site lacks. An interrupted upload resumes
+// where it stopped.
 
 import type { TreeResponse } from '../../../http/api/drafts.ts'
 import { ask, Refused } from '../shared/session.ts'
@@ -7,22 +7,22 @@ import type { Dropped } from './dropped.ts'
 import { bytesOf, readAll, Unreadable, type Part, type ReadFile } from './read-files.ts'
 import { keepTrying } from './retry.ts'
 
-/** Those of node/http/api/chunk-bundle.ts. */
+/** Must match node/http/api/chunk-bundle.ts. */
 const bundledBytesMax = 64 * 1024
 const bundleBytesMax = 2 * 1024 * 1024
 const bundleChunksMax = 2_048
-const hashesPerQuestion = 4_096
-const atOnce = 4
+const hashesPerRequest = 4_096
+const concurrency = 4
 
 export interface Progress {
   (step: 'reading' | 'sending', done: number, total: number): void
 }
 
-/** @param again the inputs of an earlier job, which come along */
+/** @param again the inputs of an earlier job, which are included */
 export async function upload(
   { files, directories }: Dropped,
   again: TreeResponse | undefined,
-  tell: Progress,
+  onProgress: Progress,
   lost: () => void,
 ): Promise<TreeResponse> {
   if (files.length + directories.length === 0) return again ?? { treeHash: '', sizeBytes: 0 }
@@ -34,16 +34,16 @@ export async function upload(
     if (read instanceof Unreadable) throw new Refused('inputs_changed', read.message)
     for (const part of read.chunks) parts.set(part.hash, part)
     listed.push(listing(path, read))
-    tell('reading', (done += bytes), total)
+    onProgress('reading', (done += bytes), total)
   })
-  const tree = await persist(
+  const tree = await retrying(
     () =>
       ask<TreeResponse>('v1/view/tree', {
         body: { files: listed, directories, ...(again && { again: again.treeHash }) },
       }),
     lost,
   )
-  await send(parts, tell, lost)
+  await send(parts, onProgress, lost)
   return tree
 }
 
@@ -51,10 +51,10 @@ function listing(path: string, { chunks, ...file }: ReadFile): object {
   return { path, ...file, chunks: chunks.map(({ hash }) => hash) }
 }
 
-/** The site, or a server before it, says so for good. */
+/** An error response from the daemon or a proxy is permanent. */
 const isFinal = (error: unknown): boolean => error instanceof Refused
 
-function persist<Result>(work: () => Promise<Result>, lost: () => void): Promise<Result> {
+function retrying<Result>(work: () => Promise<Result>, lost: () => void): Promise<Result> {
   return keepTrying(work, {
     isFinal,
     lost,
@@ -64,10 +64,10 @@ function persist<Result>(work: () => Promise<Result>, lost: () => void): Promise
 
 async function send(
   parts: ReadonlyMap<string, Part>,
-  tell: Progress,
+  onProgress: Progress,
   lost: () => void,
 ): Promise<void> {
-  const missing = await persist(() => missingOf([...parts.keys()]), lost)
+  const missing = await retrying(() => missingOf([...parts.keys()]), lost)
   const sizeOf = (hash: string): number => parts.get(hash)!.end - parts.get(hash)!.start
   const total = missing.reduce((sum, hash) => sum + sizeOf(hash), 0)
   const loads = loadsOf(missing, sizeOf)
@@ -75,17 +75,17 @@ async function send(
   const next = async (): Promise<void> => {
     for (let load = loads.pop(); load; load = loads.pop()) {
       const hashes = load
-      await persist(() => sendLoad(hashes, parts), lost)
+      await retrying(() => sendLoad(hashes, parts), lost)
       for (const hash of hashes) sent += sizeOf(hash)
-      tell('sending', sent, total)
+      onProgress('sending', sent, total)
     }
   }
-  await Promise.all(Array.from({ length: atOnce }, next))
+  await Promise.all(Array.from({ length: concurrency }, next))
 }
 
 async function sendLoad(hashes: readonly string[], all: ReadonlyMap<string, Part>): Promise<void> {
   const parts = hashes.map((hash) => all.get(hash)!)
-  // A slice of a file costs the browser as much as to read a small one.
+  // Avoids needless slices, which cost the browser as much as reading a small file.
   const slices = parts.map(({ file, start, end }) =>
     file instanceof Blob && end - start < file.size ? file.slice(start, end) : file,
   )
@@ -95,7 +95,7 @@ async function sendLoad(hashes: readonly string[], all: ReadonlyMap<string, Part
       bytes: new Blob(sent),
     })
   } catch (error) {
-    // A browser says the same of a file that is gone and of a connection that is lost.
+    // Browsers report a deleted file and a lost connection with the same error.
     for (const part of isFinal(error) ? [] : parts) {
       await bytesOf(part).catch(({ message }: Unreadable) => {
         throw new Refused('inputs_changed', message)
@@ -105,40 +105,42 @@ async function sendLoad(hashes: readonly string[], all: ReadonlyMap<string, Part
   }
 }
 
-/** Large chunks alone, small ones many at a time. */
+/** Groups chunks into requests: large ones individually, small ones in bundles. */
 function loadsOf(hashes: readonly string[], sizeOf: (hash: string) => number): string[][] {
   const loads: string[][] = []
-  let [load, room]: [string[], number] = [[], 0]
+  let [load, freeBytes]: [string[], number] = [[], 0]
   for (const hash of hashes) {
     const needed = sizeOf(hash) + 4
     if (needed > bundledBytesMax) {
       loads.push([hash])
       continue
     }
-    if (needed > room || load.length === bundleChunksMax) {
-      ;[load, room] = [[], bundleBytesMax]
+    if (needed > freeBytes || load.length === bundleChunksMax) {
+      ;[load, freeBytes] = [[], bundleBytesMax]
       loads.push(load)
     }
     load.push(hash)
-    room -= needed
+    freeBytes -= needed
   }
   return loads
 }
 
-/** Its length, 4 bytes, big-endian. */
+/** Encodes a chunk's length as 4 big-endian bytes. */
 function head({ start, end }: Part): Uint8Array<ArrayBuffer> {
   const bytes = new Uint8Array(4)
   new DataView(bytes.buffer).setUint32(0, end - start)
   return bytes
 }
 
-/** Which of these chunks the site lacks. */
+/** Returns the hashes of the chunks that the site lacks. */
 export async function missingOf(hashes: readonly string[]): Promise<string[]> {
   const missing: string[] = []
-  for (let at = 0; at < hashes.length; at += hashesPerQuestion) {
-    const some = hashes.slice(at, at + hashesPerQuestion)
-    const answer = await ask<{ missing: string[] }>('v1/chunks/missing', { body: { hashes: some } })
-    missing.push(...answer.missing)
+  for (let at = 0; at < hashes.length; at += hashesPerRequest) {
+    const some = hashes.slice(at, at + hashesPerRequest)
+    const response = await ask<{ missing: string[] }>('v1/chunks/missing', {
+      body: { hashes: some },
+    })
+    missing.push(...response.missing)
   }
   return missing
 }

@@ -1,4 +1,4 @@
-// Looks at dropped files while their owner goes on with the job.
+// Checks dropped files in the background while the user edits the job.
 
 import { useEffect, useState } from 'preact/hooks'
 import { leavingOut, type Dropped } from './dropped.ts'
@@ -6,7 +6,7 @@ import { seldom } from './throttle.ts'
 import { lookAhead, notLooked, type Ahead } from './upload-check.ts'
 import { missingOf } from './upload.ts'
 
-/** @param change takes what is left when some files cannot be read */
+/** @param change receives the remaining files if some cannot be read */
 export function useAhead(dropped: Dropped, change: (dropped: Dropped) => void): Ahead {
   const [ahead, setAhead] = useState(notLooked)
   useEffect(() => {
@@ -14,16 +14,16 @@ export function useAhead(dropped: Dropped, change: (dropped: Dropped) => void): 
     if (dropped.files.length === 0) return
     const stop = new AbortController()
     const { signal } = stop
-    const tellSome = seldom(setAhead)
+    const throttled = seldom(setAhead)
     lookAhead(dropped.files, {
       signal,
       missing: missingOf,
-      tell: (now) => (now.isOver ? setAhead(now) : tellSome(now)),
+      tell: (now) => (now.isOver ? setAhead(now) : throttled(now)),
     }).then(
       (unreadable) => {
         if (signal.aborted || unreadable.length === 0) return
-        change(leavingOut(dropped, unreadable, 'it cannot be read'))
-        // Without the site it is not known what is there. Nothing else waits for that.
+        change(leavingOut(dropped, unreadable, 'cannot be read'))
+        // If the site is unreachable, the uploaded share stays unknown. Nothing depends on it.
       },
       () => {},
     )

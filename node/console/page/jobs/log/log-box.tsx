@@ -1,5 +1,5 @@
-// Shows what a task writes. The end stays in sight until one scrolls up; from then on nothing
-// moves, and what is new waits below. Older text comes back when one scrolls there.
+// Displays a task's output and follows its end until the user scrolls up. The view then pauses and
+// new output is appended below. Older output is loaded on scrolling.
 
 import type { RefObject } from 'preact'
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
@@ -9,32 +9,32 @@ import type { Found } from './log-find.ts'
 import type { LogReader } from './log-reader.ts'
 import { linesIn, startOf, type Block } from './log-text.ts'
 
-/** Nearer to an edge than this, what is behind it is asked for. */
+/** More output is loaded when the scroll position is within this distance of an edge. */
 const nearPixels = 600
 const endPixels = 40
 
-interface Held {
-  /** The last line in sight; absent where nobody knows how many stand before the text. */
+interface Paused {
+  /** Last visible line; absent if the number of preceding lines is unknown. */
   readonly line?: number
-  /** Lines that had come when it began. */
+  /** Number of lines received when the view was paused. */
   readonly arrived: number
 }
 
 export function LogBox({
   log,
   label,
-  words,
+  term,
   found,
   isWrapped,
 }: {
   log: LogReader
   label: string
-  words: string
+  term: string
   found: Found | undefined
   isWrapped: boolean
 }): Shown {
   const box = useRef<HTMLPreElement>(null)
-  const [held, toEnd] = useHold(box, log, found)
+  const [paused, toEnd] = usePause(box, log, found)
   const {
     text: { blocks },
     isThere,
@@ -42,8 +42,8 @@ export function LogBox({
     isBehind,
     arrived,
   } = log
-  const news = held ? arrived - held.arrived : 0
-  const waits = held && (!isOver || news > 0 || isBehind)
+  const newLines = paused ? arrived - paused.arrived : 0
+  const waits = paused && (!isOver || newLines > 0 || isBehind)
   return (
     <>
       <pre
@@ -55,30 +55,28 @@ export function LogBox({
       >
         {blocks.length === 0 ? (
           <span class="empty">
-            {isOver
-              ? 'It wrote nothing here.'
-              : isThere && 'Nothing yet. It appears here as it is written.'}
+            {isOver ? 'No output.' : isThere && 'No output yet. It appears here as it is written.'}
           </span>
         ) : (
           blocks.map((block) => (
             <span class="block" key={block.from}>
-              {found?.from === block.from ? marked(block, found, words) : block.text}
+              {found?.from === block.from ? marked(block, found, term) : block.text}
             </span>
           ))
         )}
       </pre>
       {waits && (
         <button type="button" class="newer" onClick={toEnd}>
-          {held.line === undefined ? 'held here' : `held at line ${grouped(held.line)}`} ·{' '}
-          {news > 0 ? plural(news, 'new line') : 'to the end'} ↓
+          {paused.line === undefined ? 'paused' : `paused at line ${grouped(paused.line)}`} ·{' '}
+          {newLines > 0 ? plural(newLines, 'new line') : 'jump to end'} ↓
         </button>
       )}
     </>
   )
 }
 
-function marked({ text }: Block, { start }: Found, words: string): Shown {
-  const end = start + words.length
+function marked({ text }: Block, { start }: Found, term: string): Shown {
+  const end = start + term.length
   return (
     <>
       {text.slice(0, start)}
@@ -88,16 +86,16 @@ function marked({ text }: Block, { start }: Found, words: string): Shown {
   )
 }
 
-function useHold(
+function usePause(
   box: RefObject<HTMLPreElement | null>,
   log: LogReader,
   found: Found | undefined,
-): readonly [Held | undefined, () => void] {
-  const [held, setHeld] = useState<Held>()
+): readonly [Paused | undefined, () => void] {
+  const [paused, setPaused] = useState<Paused>()
   const latest = useRef(log)
   latest.current = log
-  /** Whether the end is followed, and else which block stays where it is. */
-  const place = useRef<{ isEnd: boolean; from: number; top: number }>({
+  /** Whether the view follows the end, and otherwise the block that anchors the scroll position. */
+  const anchor = useRef<{ isEnd: boolean; from: number; top: number }>({
     isEnd: true,
     from: 0,
     top: 0,
@@ -106,7 +104,7 @@ function useHold(
     const at = latest.current.text.blocks.findIndex((block) => block.from === from)
     return box.current!.children[at] as HTMLElement | undefined
   }
-  const look = (): void => {
+  const onScroll = (): void => {
     const element = box.current!
     const { text, arrived, isBehind, ...reader } = latest.current
     const below = element.scrollHeight - element.scrollTop - element.clientHeight
@@ -116,10 +114,10 @@ function useHold(
       return offsetTop + offsetHeight - element.offsetTop > element.scrollTop
     })
     const from = text.blocks[at]?.from ?? 0
-    place.current = { isEnd, from, top: childOf(from)?.offsetTop ?? 0 }
+    anchor.current = { isEnd, from, top: childOf(from)?.offsetTop ?? 0 }
     reader.hold(!isEnd)
     const line = isEnd ? undefined : lineAt(element, text.blocks)
-    setHeld((before) =>
+    setPaused((before) =>
       isEnd
         ? undefined
         : { arrived: before?.arrived ?? arrived, ...(line !== undefined && { line }) },
@@ -129,55 +127,55 @@ function useHold(
   }
   useEffect(() => {
     const element = box.current!
-    element.addEventListener('scroll', look, { passive: true })
-    // The end stays in sight when the window gets another size.
+    element.addEventListener('scroll', onScroll, { passive: true })
+    // Keeps the end visible when the window is resized.
     const size = new ResizeObserver(() => {
-      if (place.current.isEnd) element.scrollTop = element.scrollHeight
+      if (anchor.current.isEnd) element.scrollTop = element.scrollHeight
     })
     size.observe(element)
     return () => {
-      element.removeEventListener('scroll', look)
+      element.removeEventListener('scroll', onScroll)
       size.disconnect()
     }
   }, [])
   useLayoutEffect(() => {
     const element = box.current!
-    const { isEnd, from, top } = place.current
+    const { isEnd, from, top } = anchor.current
     if (isEnd) element.scrollTop = element.scrollHeight
     else {
       const now = childOf(from)?.offsetTop ?? top
       element.scrollTop += now - top
-      place.current = { isEnd, from, top: now }
+      anchor.current = { isEnd, from, top: now }
     }
   }, [log.text])
   useLayoutEffect(() => {
     const element = box.current!
     const mark = element.querySelector('mark')
     if (!mark) return
-    place.current = { ...place.current, isEnd: false }
+    anchor.current = { ...anchor.current, isEnd: false }
     const [around, own] = [element.getBoundingClientRect(), mark.getBoundingClientRect()]
     element.scrollTop += own.top - around.top - element.clientHeight / 2
     if (own.right > around.right || own.left < around.left) {
       element.scrollLeft += own.left - around.left - element.clientWidth / 2
     }
-    look()
+    onScroll()
   }, [found?.from, found?.start])
   const toEnd = (): void => {
-    place.current = { isEnd: true, from: 0, top: 0 }
-    setHeld(undefined)
+    anchor.current = { isEnd: true, from: 0, top: 0 }
+    setPaused(undefined)
     log.hold(false)
     log.toEnd()
     box.current!.scrollTop = box.current!.scrollHeight
   }
-  return [held, toEnd]
+  return [paused, toEnd]
 }
 
-/** Number of the last line in sight, if the text is there from its beginning. */
+/** Returns the number of the last visible line, if the output is loaded from its start. */
 function lineAt(element: HTMLElement, blocks: readonly Block[]): number | undefined {
   if (blocks[0]?.from !== 0) return undefined
   const { left, bottom } = element.getBoundingClientRect()
   const [x, y] = [left + 20, Math.min(bottom - 20, innerHeight - 60)]
-  // Older browsers cannot tell.
+  // Older browsers lack this method.
   const spot = document.caretPositionFromPoint?.(x, y)
   const block = spot?.offsetNode.parentElement?.closest('.block')
   if (!spot || !block || !element.contains(block)) return undefined

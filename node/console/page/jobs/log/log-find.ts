@@ -1,21 +1,21 @@
-// Finds words in what the page has of a task's output.
+// Searches the loaded part of a task's output.
 
 import type { Block } from './log-text.ts'
 
 export interface Found {
-  /** Of the block, and within its text. */
+  /** Byte offset of the block. `start` is the position within its text. */
   readonly from: number
   readonly start: number
 }
 
-/** So many places are gone through. */
+/** Maximum number of matches. */
 export const foundMax = 10_000
 
-/** Looks into each block once, for capitals and small letters alike. */
-export function finderOf(words: string): (blocks: readonly Block[]) => readonly Found[] {
+/** Creates a case-insensitive search that caches its matches per block. */
+export function finderOf(term: string): (blocks: readonly Block[]) => readonly Found[] {
   const known = new WeakMap<Block, readonly Found[]>()
-  const pattern = new RegExp(words.replace(/[$()*+.?[\\\]^{|}]/g, '\\$&'), 'gi')
-  const look = (block: Block): readonly Found[] => {
+  const pattern = new RegExp(term.replace(/[$()*+.?[\\\]^{|}]/g, '\\$&'), 'gi')
+  const search = (block: Block): readonly Found[] => {
     const found: Found[] = []
     for (const { index } of block.text.matchAll(pattern)) {
       if (found.push({ from: block.from, start: index }) >= foundMax) break
@@ -24,10 +24,10 @@ export function finderOf(words: string): (blocks: readonly Block[]) => readonly 
     return found
   }
   return (blocks) => {
-    if (words === '') return []
+    if (term === '') return []
     const all: Found[] = []
     for (const block of blocks) {
-      for (const one of known.get(block) ?? look(block)) {
+      for (const one of known.get(block) ?? search(block)) {
         if (all.push(one) >= foundMax) return all
       }
     }

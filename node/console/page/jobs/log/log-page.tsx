@@ -1,5 +1,5 @@
-// What the tasks of a job write: one stream or both, as it appears, with a way from one failed task
-// to the next, and to words in the text.
+// The log tab of a job: live output of one or both streams, with navigation between failed tasks
+// and text search.
 
 import { useEffect, useMemo, useState } from 'preact/hooks'
 import { formatBytes } from '../../../../../protocol/base/units.ts'
@@ -23,15 +23,15 @@ const streams = ['stdout', 'stderr'] as const
 
 export function Log({ job, query }: { job: JobDetail; query: Place['query'] }): Shown {
   const task = logTask(job, query.get('task'))
-  const asked = query.get('stream') ?? ''
-  const stream = ['stderr', 'both'].includes(asked) ? asked : 'stdout'
+  const requested = query.get('stream') ?? ''
+  const stream = ['stderr', 'both'].includes(requested) ? requested : 'stdout'
   const shown = stream === 'both' ? streams : [stream]
   const logs = [useLog(job.job, task, shown[0]!), useLog(job.job, task, shown[1] ?? '')] as const
   const [isWrapped, setWrapped] = useState(choiceOf('log lines') !== 'long')
-  const words = query.get('find') ?? ''
-  const find = useFind(words, logs)
+  const term = query.get('find') ?? ''
+  const find = useFind(term, logs)
   const link = (change: object): string =>
-    linkTo(`jobs/${job.job}/log`, { task, stream, find: words, ...change })
+    linkTo(`jobs/${job.job}/log`, { task, stream, find: term, ...change })
   const wrap = (event: Event): void => {
     const { checked } = event.target as HTMLInputElement
     choose('log lines', checked ? '' : 'long')
@@ -67,7 +67,7 @@ export function Log({ job, query }: { job: JobDetail; query: Place['query'] }): 
         </div>
       )}
       <div class="bar">
-        <nav class="tabs" aria-label="which output">
+        <nav class="tabs" aria-label="output stream">
           {[...streams, 'both'].map((one) => (
             <a href={link({ stream: one })} aria-current={one === stream ? 'page' : undefined}>
               {one}
@@ -77,7 +77,7 @@ export function Log({ job, query }: { job: JobDetail; query: Place['query'] }): 
         <FindBar
           key={job.job}
           find={find}
-          words={words}
+          term={term}
           change={(text: string) => replacePlace(link({ find: text }))}
         />
         <label>
@@ -96,7 +96,7 @@ export function Log({ job, query }: { job: JobDetail; query: Place['query'] }): 
             <LogBox
               key={`${task}/${one}`}
               log={logs[index === 0 ? 0 : 1]}
-              words={words}
+              term={term}
               isWrapped={isWrapped}
               found={find.index === index ? find.found : undefined}
               label={`${one}${task === '' ? '' : ` of task ${task}`}`}
@@ -136,7 +136,7 @@ function FailedSteps({
   )
 }
 
-/** How the task is whose output this is. */
+/** Shows the state of the task whose output is displayed. */
 function TaskNow({ job, task }: { job: JobDetail; task: string }): Shown {
   const { value, error } = useAnswer<JobDetail>(`v1/jobs/${job.job}?tasks=${task}`)
   if (error || !value) return <span />
@@ -152,7 +152,7 @@ function TaskNow({ job, task }: { job: JobDetail; task: string }): Shown {
         {site}
         {at !== undefined && (
           <>
-            , ran <Ago at={at} until={until} />
+            , elapsed <Ago at={at} until={until} />
           </>
         )}
       </span>
@@ -178,10 +178,10 @@ function Head({
         <b>{name}</b>{' '}
         <span class="note">
           {isOver || isEnded ? 'ended' : isThere && !error ? '● live' : ''}
-          {isCut && `, from ${formatBytes(startOf(text))} on: scroll up for what is older`}
+          {isCut && `, from offset ${formatBytes(startOf(text))}: scroll up for earlier output`}
         </span>
-        <button type="button" class="link" onClick={save} aria-label={`save as a file: ${name}`}>
-          save as a file
+        <button type="button" class="link" onClick={save} aria-label={`download ${name}`}>
+          download
         </button>
       </p>
       {error && <Refusal error={error} />}
@@ -191,50 +191,50 @@ function Head({
 
 interface Find {
   readonly count: number
-  /** From 0 on; -1: none is shown. */
+  /** Index of the current match; -1 if there is none. */
   readonly at: number
   readonly found?: Found
-  /** Of the log that has it. */
+  /** Index of the log that contains the match. */
   readonly index?: number
-  /** Something older is not looked through. */
+  /** Whether earlier output was not searched. */
   readonly isPart: boolean
   step(by: 1 | -1): void
 }
 
-function useFind(words: string, logs: readonly LogReader[]): Find {
-  const finder = useMemo(() => finderOf(words), [words])
+function useFind(term: string, logs: readonly LogReader[]): Find {
+  const finder = useMemo(() => finderOf(term), [term])
   const [chosen, setChosen] = useState<Found & { readonly index: number }>()
-  const places = logs.flatMap(({ text }, index) =>
+  const matches = logs.flatMap(({ text }, index) =>
     finder(text.blocks).map((found) => ({ ...found, index })),
   )
-  const at = places.findIndex(
+  const at = matches.findIndex(
     (one) => one.index === chosen?.index && one.from === chosen.from && one.start === chosen.start,
   )
-  // What is looked for may stand in older text, of which as much is brought as the page keeps.
+  // Loads earlier output, up to the page's limit, so that it is searched too.
   useEffect(() => {
-    if (words === '') return
+    if (term === '') return
     for (const { text, older } of logs) {
       if (startOf(text) > 0 && endOf(text) - startOf(text) < keptBytesMax * 0.9) older()
     }
-  }, [words, logs[0]?.text, logs[1]?.text])
-  const found = places[at]
+  }, [term, logs[0]?.text, logs[1]?.text])
+  const found = matches[at]
   return {
-    count: places.length,
+    count: matches.length,
     at,
     ...(found && { found, index: found.index }),
     isPart: logs.some(({ text }) => startOf(text) > 0),
-    step: (by) => setChosen(places.at(at < 0 ? Math.min(by, 0) : (at + by) % places.length)),
+    step: (by) => setChosen(matches.at(at < 0 ? Math.min(by, 0) : (at + by) % matches.length)),
   }
 }
 
 function FindBar({
   find: { count, at, isPart, step },
-  words,
+  term,
   change,
 }: {
   find: Find
-  words: string
-  change: (words: string) => void
+  term: string
+  change: (term: string) => void
 }): Shown {
   const press = (event: KeyboardEvent): void => {
     if (event.key === 'Enter' && count > 0) step(event.shiftKey ? -1 : 1)
@@ -246,23 +246,23 @@ function FindBar({
         find{' '}
         <input
           type="search"
-          value={words}
+          value={term}
           onKeyDown={press}
           onInput={(event: Event) => change((event.target as HTMLInputElement).value)}
         />
       </label>
-      {words !== '' && (
+      {term !== '' && (
         <span class="note" role="status">
-          {count === 0 ? 'not there' : at < 0 ? all : `${grouped(at + 1)} of ${all}`}
-          {isPart && ' in the last part'}
+          {count === 0 ? 'no matches' : at < 0 ? all : `${grouped(at + 1)} of ${all}`}
+          {isPart && ' in the loaded part'}
         </span>
       )}
       {count > 0 && (
         <>
-          <button type="button" class="plain" aria-label="previous place" onClick={() => step(-1)}>
+          <button type="button" class="plain" aria-label="previous match" onClick={() => step(-1)}>
             ▲
           </button>
-          <button type="button" class="plain" aria-label="next place" onClick={() => step(1)}>
+          <button type="button" class="plain" aria-label="next match" onClick={() => step(1)}>
             ▼
           </button>
         </>

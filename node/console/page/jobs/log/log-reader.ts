@@ -1,5 +1,5 @@
-// Follows what a task writes. The last part comes first; older text comes when somebody looks for
-// it. A task that runs anew is read from its beginning.
+// Follows a task's output. The end is loaded first, and earlier output on demand. A restarted task
+// is read from its beginning.
 
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { LogPart } from '../../../../http/api/console.ts'
@@ -16,7 +16,7 @@ import {
   type LogText,
 } from './log-text.ts'
 
-/** Of an output whose end is shown first. */
+/** Number of bytes loaded initially from the end of the output. */
 const lastBytes = 500_000
 const pieceBytes = 256 * 1024
 const waitSeconds = 25
@@ -24,19 +24,19 @@ const retryMs = 5_000
 
 export interface Written {
   readonly text: LogText
-  /** The site has answered. */
+  /** Whether the daemon has responded. */
   readonly isThere: boolean
-  /** More stands behind `text`, because the reader is far from the end. */
+  /** Whether output after `text` is not loaded, because the view is far from the end. */
   readonly isBehind: boolean
-  /** Nothing more will come. */
+  /** Whether the output is complete. */
   readonly isOver: boolean
-  /** Lines that have come since this output was opened. */
+  /** Number of lines received since the output was opened. */
   readonly arrived: number
   readonly error?: Refused
 }
 
 export interface LogReader extends Written {
-  /** While true, nothing that is in sight goes to make room. */
+  /** While set, visible text is not evicted for new output. */
   hold(isHeld: boolean): void
   older(): void
   newer(): void
@@ -51,7 +51,7 @@ const nothing: Written = {
   arrived: 0,
 }
 
-/** @param stream '' reads nothing */
+/** @param stream '' to read nothing */
 export function useLog(job: string, task: string, stream: string): LogReader {
   const key = `${job}/${task}/${stream}`
   const [written, setWritten] = useState<Written & { readonly key: string }>({ ...nothing, key })
@@ -78,15 +78,19 @@ export function useLog(job: string, task: string, stream: string): LogReader {
 }
 
 type Reader = Pick<LogReader, 'hold' | 'older' | 'newer' | 'toEnd'>
-type Ask = (from: number, wait: number, signal: AbortSignal) => Promise<LogPart>
+type RequestPart = (from: number, wait: number, signal: AbortSignal) => Promise<LogPart>
 
-function openReader(askPart: Ask, tell: (written: Written) => void, stop: AbortSignal): Reader {
-  let [now, run, isHeld, isAsking] = [nothing, '', false, false]
-  /** How far the output is known; -N before its first answer. */
+function openReader(
+  requestPart: RequestPart,
+  onChange: (written: Written) => void,
+  stop: AbortSignal,
+): Reader {
+  let [now, run, isHeld, isLoading] = [nothing, '', false, false]
+  /** Offset up to which the output is known; -N before the first response. */
   let known = -lastBytes
   const set = (part: Partial<Written>): void => {
     now = { ...now, ...part }
-    if (!stop.aborted) tell(now)
+    if (!stop.aborted) onChange(now)
   }
   const begin = (from: number): void => {
     known = from
@@ -98,26 +102,30 @@ function openReader(askPart: Ask, tell: (written: Written) => void, stop: AbortS
     known = from + bytes.length
     const { text } = now
     const isNext = text.blocks.length === 0 || endOf(text) === from
-    const hasRoom = !isHeld || known - startOf(text) <= keptBytesMax
+    const hasCapacity = !isHeld || known - startOf(text) <= keptBytesMax
     set({
       isThere: true,
       isOver: end,
       arrived: now.arrived + (isFirst ? 0 : bytes.filter((one) => one === 10).length),
-      ...(isNext && hasRoom
+      ...(isNext && hasCapacity
         ? { text: withNewer(text, from, bytes) }
         : { isBehind: now.isBehind || bytes.length > 0 }),
     })
   }
   const follow = async (signal: AbortSignal): Promise<void> => {
     while (!signal.aborted && !now.isOver) {
-      const part = await whileSeen(document, (seen) => askPart(known, waitSeconds, seen), signal)
+      const part = await whileSeen(
+        document,
+        (seen) => requestPart(known, waitSeconds, seen),
+        signal,
+      )
       if (signal.aborted) return
       if (run !== '' && part.run !== run) begin(0)
       else take(part)
       run = part.run
     }
   }
-  const again = async (signal: AbortSignal): Promise<void> => {
+  const followWithRetry = async (signal: AbortSignal): Promise<void> => {
     while (!signal.aborted) {
       try {
         return await follow(signal)
@@ -132,14 +140,14 @@ function openReader(askPart: Ask, tell: (written: Written) => void, stop: AbortS
   const start = (): void => {
     reading.abort()
     reading = new AbortController()
-    void again(AbortSignal.any([stop, reading.signal]))
+    void followWithRetry(AbortSignal.any([stop, reading.signal]))
   }
-  /** Of the text between two offsets; less when the task has begun anew. */
+  /** Reads the bytes between two offsets. Returns fewer if the task was restarted. */
   const between = async (from: number, to: number): Promise<Uint8Array> => {
     const found = new Uint8Array(to - from)
     let length = 0
     while (from + length < to) {
-      const part = await askPart(from + length, 0, stop)
+      const part = await requestPart(from + length, 0, stop)
       const bytes = bytesOf(part.bytes).subarray(0, to - from - length)
       if (part.run !== run || bytes.length === 0) break
       found.set(bytes, length)
@@ -148,12 +156,12 @@ function openReader(askPart: Ask, tell: (written: Written) => void, stop: AbortS
     return found.subarray(0, length)
   }
   const once = (work: () => Promise<void>): void => {
-    if (isAsking) return
-    isAsking = true
-    // What is in sight stays; whoever scrolls there again asks again.
+    if (isLoading) return
+    isLoading = true
+    // On failure the visible text stays, and the next scroll retries.
     work()
       .catch(() => {})
-      .finally(() => (isAsking = false))
+      .finally(() => (isLoading = false))
   }
   start()
   return {

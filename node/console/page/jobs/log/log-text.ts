@@ -1,13 +1,13 @@
-// The part of a task's output that the page keeps: blocks of whole lines, which follow one another
-// without a gap. Text comes at both ends, and what is farthest from the reader goes.
+// The buffer of a task's output: contiguous blocks of complete lines. Text is added at either end
+// and evicted from the opposite end.
 //
-// Invariant: a block that is followed by another one never changes, so the browser lays out only
-// what is new, however long the log is.
+// Invariant: only the last block changes, so the browser lays out only new text, however long the
+// log is.
 
 import { plain } from '../../shared/format.ts'
 
 export interface Block {
-  /** Bytes of the whole output: its first, and the first behind it. */
+  /** Byte range in the entire output; `to` is exclusive. */
   readonly from: number
   readonly to: number
   readonly text: string
@@ -16,7 +16,7 @@ export interface Block {
 
 export interface LogText {
   readonly blocks: readonly Block[]
-  /** Of the last block, whose last line may go on. */
+  /** Bytes of the last block, whose last line may be incomplete. */
   readonly open: Uint8Array
 }
 
@@ -31,7 +31,7 @@ export const endOf = ({ blocks }: LogText): number => blocks.at(-1)?.to ?? 0
 export const linesIn = (blocks: readonly Block[]): number =>
   blocks.reduce((sum, { lines }) => sum + lines, 0)
 
-/** What follows the last block, or is the first that is known. The oldest text makes room. */
+/** Appends bytes after the last block, or starts the buffer. Evicts the oldest text. */
 export function withNewer(log: LogText, from: number, bytes: Uint8Array): LogText {
   if (bytes.length === 0) return log
   const isFirst = log.blocks.length === 0
@@ -45,7 +45,7 @@ export function withNewer(log: LogText, from: number, bytes: Uint8Array): LogTex
   return { blocks: blocks.slice(first), open: all.subarray(last.from - begin) }
 }
 
-/** What comes before the first block. The newest text makes room, and can be asked for again. */
+/** Prepends bytes before the first block. Evicts the newest text, which can be loaded again. */
 export function withOlder(log: LogText, from: number, bytes: Uint8Array): LogText {
   const [begin, whole] = wholeLines(from, bytes)
   const blocks = [...blocksOf(begin, whole), ...log.blocks]
@@ -53,7 +53,9 @@ export function withOlder(log: LogText, from: number, bytes: Uint8Array): LogTex
   return kept.length === blocks.length ? { blocks, open: log.open } : { ...noText, blocks: kept }
 }
 
-/** A piece from the middle begins with the first line that is whole, if there is one. */
+/**
+ * Skips the partial first line of a chunk from the middle of the output, if another line follows.
+ */
 function wholeLines(from: number, bytes: Uint8Array): readonly [number, Uint8Array] {
   const end = from === 0 ? -1 : bytes.indexOf(newLine)
   return end < 0 || end === bytes.length - 1
@@ -72,7 +74,7 @@ function blocksOf(from: number, bytes: Uint8Array): Block[] {
   return blocks
 }
 
-/** Behind a line if it can be, and never within a character. */
+/** Returns the end of a block: after a newline if possible, and never inside a UTF-8 character. */
 function endOfBlock(bytes: Uint8Array, at: number): number {
   let end = at + blockBytes
   if (end >= bytes.length) return bytes.length
@@ -82,13 +84,13 @@ function endOfBlock(bytes: Uint8Array, at: number): number {
   return end
 }
 
-/** As a terminal would have it in the end, without its colours. */
+/** Returns the text as a terminal would finally display it, without colors. */
 function shown(text: string): string {
   const bare = text.replace(/\u001b\[[0-9;?]*[A-Za-z]/g, '')
   return plain(bare.includes('\r') ? bare.split('\n').map(lastOfLine).join('\n') : bare)
 }
 
-/** What was written over the rest of the line. */
+/** Returns the text after the last carriage return, which overwrites the rest of the line. */
 function lastOfLine(line: string): string {
   const whole = line.replace(/\r+$/, '')
   return whole.slice(whole.lastIndexOf('\r') + 1)
