@@ -1,6 +1,8 @@
-// Gives a message to the programs that the config names: one for lines of JSON, one for mails.
+// Delivers a notification to the configured programs: a hook that reads JSON lines, and the mail
+// program.
 //
-// Invariant: a program that has taken a message does not get it again because the other has not.
+// Invariant: a program that accepted a notification does not receive it again when the other one
+// fails.
 
 import { mailAddress } from '../../protocol/rules/jobs/constraints.ts'
 import type { Config } from '../config/config.ts'
@@ -12,7 +14,7 @@ import { composeMail, jsonLine, mailText, type Told } from './notification-text.
 export type Messages = readonly [Told, ...Told[]]
 
 export interface Teller {
-  /** Throws unless every program has taken it. `to`: mail addresses; none: no mail. */
+  /** Throws unless every program accepts the notification. No mail is sent if `to` is empty. */
   tell(id: string, to: readonly string[], all: Messages): Promise<void>
 }
 
@@ -26,29 +28,32 @@ export function openTeller(parts: {
   config(): Config['notify']
 }): Teller {
   const { site, signal, programMs } = parts
-  /** Which program has taken a message that the other has not. */
-  const half = new Map<string, 'run' | 'mail'>()
+  /** For each partially delivered notification, the program that has accepted it. */
+  const partial = new Map<string, 'run' | 'mail'>()
 
-  const give = (argv: readonly string[], input: string): Promise<void> =>
+  const runWithInput = (argv: readonly string[], input: string): Promise<void> =>
     runProgram(argv, { input, signal, timeoutMs: programMs })
 
   return {
     async tell(id, to, all) {
       const config = parts.config()
       const { run: program, mail } = config
-      const wanted: ['run' | 'mail', () => Promise<void>][] = []
+      const targets: ['run' | 'mail', () => Promise<void>][] = []
       if (program !== '') {
-        wanted.push(['run', () => give([program], all.map((one) => jsonLine(site, one)).join(''))])
+        targets.push([
+          'run',
+          () => runWithInput([program], all.map((one) => jsonLine(site, one)).join('')),
+        ])
       }
       if (mail !== '' && to.length > 0) {
         const text = mailText(site, { from: senderOf(site, config), to }, all)
-        wanted.push(['mail', () => give(mailCommand(config, to), text)])
+        targets.push(['mail', () => runWithInput(mailCommand(config, to), text)])
       }
-      const taken = half.get(id)
-      half.delete(id)
+      const acceptedBy = partial.get(id)
+      partial.delete(id)
       const ended = await Promise.all(
-        wanted
-          .filter(([by]) => by !== taken)
+        targets
+          .filter(([by]) => by !== acceptedBy)
           .map(async ([by, start]) =>
             start().then(
               () => ({ by, why: undefined }),
@@ -58,8 +63,8 @@ export function openTeller(parts: {
       )
       const failed = ended.find(({ why }) => why !== undefined)
       if (!failed) return
-      const other = taken ?? ended.find(({ why }) => why === undefined)?.by
-      if (other) half.set(id, other)
+      const other = acceptedBy ?? ended.find(({ why }) => why === undefined)?.by
+      if (other) partial.set(id, other)
       throw failed.why
     },
   }
@@ -71,7 +76,7 @@ export async function sendTestMail(
   config: Config['notify'],
   to: string,
 ): Promise<void> {
-  if (config.mail === '') throw new Error('notify.mail is not set, so this site sends no mail')
+  if (config.mail === '') throw new Error('cannot send mail: notify.mail is not set')
   if (!mailAddress.test(to) || to.startsWith('-')) {
     throw new Error(`expected a mail address, got ${JSON.stringify(to)}`)
   }
@@ -109,7 +114,7 @@ async function runProgram(
 ): Promise<void> {
   const done = await run(argv, { ...options, env: environment(), cwd: '/', outputBytesMax })
   if (done.code === 0) return
-  throw new Error(`${argv[0]} ended with ${done.code}: ${done.stderr.trim().slice(-300)}`)
+  throw new Error(`${argv[0]} exited with ${done.code}: ${done.stderr.trim().slice(-300)}`)
 }
 
 function environment(): Record<string, string> {

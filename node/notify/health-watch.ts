@@ -1,12 +1,12 @@
-// Tells administrators what health finds: once when it has lasted for some minutes, and once when
-// it is over. After a restart of the node what is still wrong is told again.
+// Notifies administrators of health findings: once when a finding has persisted for some minutes,
+// and once when it is resolved. After a daemon restart, unresolved findings are reported again.
 
 import type { Finding, HealthResponse } from '../http/api/health.ts'
 import { clock, type Timer } from '../system/clock.ts'
 import type { HealthNotice } from './notification-text.ts'
 
 export interface HealthWatch {
-  /** Begins to look when somebody wants to know, and ends when nobody does. */
+  /** Starts polling if notifications are configured. Polling stops when they no longer are. */
   look(): void
   stop(): void
 }
@@ -22,14 +22,14 @@ export function openHealthWatch(parts: {
   readonly afterMs: number
   isWanted(): boolean
   health(): Promise<HealthResponse>
-  /** Throws when it was not taken: then it is tried at the next look. */
+  /** Throws if delivery fails. It is then retried at the next poll. */
   tell(notice: HealthNotice): Promise<void>
 }): HealthWatch {
   const known = new Map<string, Known>()
   let timer: Timer | undefined
   let isStopped = false
 
-  const tell = async (one: Known, isOver: boolean): Promise<boolean> => {
+  const notify = async (one: Known, isOver: boolean): Promise<boolean> => {
     const epochMs = isOver ? clock.now() : one.sinceEpochMs
     return parts.tell({ kind: 'health', epochMs, isOver, finding: one.finding }).then(
       () => true,
@@ -37,40 +37,40 @@ export function openHealthWatch(parts: {
     )
   }
 
-  const see = async (): Promise<void> => {
+  const poll = async (): Promise<void> => {
     const { findings } = await parts.health()
     const now = clock.now()
-    const grave = new Map(
+    const problems = new Map(
       findings
         .filter(({ severity }) => severity !== 'info')
         .map((finding) => [finding.check, finding]),
     )
-    for (const [check, finding] of grave) {
+    for (const [check, finding] of problems) {
       const one = known.get(check) ?? { finding, sinceEpochMs: now, isTold: false }
       const isDue = !one.isTold && now - one.sinceEpochMs >= parts.afterMs
-      const isTold = one.isTold || (isDue && (await tell({ ...one, finding }, false)))
+      const isTold = one.isTold || (isDue && (await notify({ ...one, finding }, false)))
       known.set(check, { finding, sinceEpochMs: one.sinceEpochMs, isTold })
     }
     for (const [check, one] of known) {
-      if (grave.has(one.finding.check)) continue
-      if (!one.isTold || (await tell(one, true))) known.delete(check)
+      if (problems.has(one.finding.check)) continue
+      if (!one.isTold || (await notify(one, true))) known.delete(check)
     }
   }
 
-  const again = (): void => {
+  const schedule = (): void => {
     timer = clock.after(parts.everyMs, () => {
-      void see()
+      void poll()
         .catch(() => undefined)
         .finally(() => {
           timer = undefined
-          if (!isStopped && parts.isWanted()) again()
+          if (!isStopped && parts.isWanted()) schedule()
         })
     })
   }
 
   return {
     look() {
-      if (!timer && !isStopped && parts.isWanted()) again()
+      if (!timer && !isStopped && parts.isWanted()) schedule()
     },
     stop() {
       isStopped = true

@@ -1,4 +1,4 @@
-// Finds the last lines that the first failed task of a job has written, for the message about it.
+// Reads the last output lines of a job's first failed task, for its notification.
 
 import type { JobId } from '../../protocol/base/ids.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
@@ -12,10 +12,12 @@ import type { FailNotice } from './notification-text.ts'
 
 const linesMax = 20
 const bytesMax = 8_192
-/** In one message. */
+/** Maximum number of tasks whose output is included in one message. */
 const taskMax = 20
 
-/** Those of its errors, or of its output if there are none; '' when nothing of it is here. */
+/**
+ * Returns the end of stderr, or of stdout if stderr is empty; '' if the output is not stored here.
+ */
 export async function lastLines(tables: Tables, store: ChunkStore, job: JobId): Promise<string> {
   const number = overviewOf(tables)?.countsOf(job).failed?.task
   const task = number === undefined ? undefined : get(tables, 'homeTasks', taskKey(job, number))
@@ -32,21 +34,21 @@ export async function lastLines(tables: Tables, store: ChunkStore, job: JobId): 
 }
 
 /**
- * A message may be about hundreds of failures, and the output of each may take megabytes to read:
- * one is read after the other, and only the first ones have lines.
+ * Adds output lines to failure notices. A message may cover hundreds of failures, and each may
+ * require megabytes of reads, so outputs are read sequentially and only for the first notices.
  */
 export async function withLines(
   notices: readonly JobNotice[],
   linesOf: (job: JobId) => Promise<string>,
 ): Promise<readonly FailNotice[]> {
-  const told: FailNotice[] = []
+  const result: FailNotice[] = []
   let left = taskMax
   for (const notice of notices) {
     const isRead = notice.kind === 'fail' && left-- > 0
-    // A message without them is better than none.
-    told.push(isRead ? { ...notice, lines: await linesOf(notice.job).catch(() => '') } : notice)
+    // The notification is sent even if the output cannot be read.
+    result.push(isRead ? { ...notice, lines: await linesOf(notice.job).catch(() => '') } : notice)
   }
-  return told
+  return result
 }
 
 export function endOf(text: string): string {

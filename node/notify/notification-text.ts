@@ -1,5 +1,5 @@
-// Messages for people and programs outside: as lines of JSON, and as mails in plain text. Names of
-// jobs are their owners' texts: no line of them gets into a mail's header.
+// Formats notifications as JSON lines and as plain-text mail. Job names are user input, so they
+// must never add a line to a mail header.
 
 import { printable } from '../../protocol/base/printable.ts'
 import { formatCredits, formatDuration } from '../../protocol/base/units.ts'
@@ -8,7 +8,7 @@ import { walltimePercentOf } from '../../protocol/rules/jobs/constraints.ts'
 import type { TaskReason } from '../../protocol/rules/jobs/task-reason.ts'
 import type { Finding } from '../http/api/health.ts'
 
-/** Something that health has found, or that is over. */
+/** A health finding that has appeared or been resolved. */
 export interface HealthNotice {
   readonly kind: 'health'
   readonly epochMs: number
@@ -16,35 +16,35 @@ export interface HealthNotice {
   readonly finding: Finding
 }
 
-/** With the last lines that the task has written. */
+/** A job notice with the last output lines of the failed task. */
 export interface FailNotice extends JobNotice {
   readonly lines?: string
 }
 
 export type Told = FailNotice | HealthNotice
 
-/** The same for each try, so that who gets it twice knows it. */
-export function noticeId(told: Told): string {
+/** Returns an ID that is the same for every attempt, so that recipients can detect duplicates. */
+export function noticeId(notice: Told): string {
   const about =
-    told.kind === 'health'
-      ? told.finding.check
-      : told.allowance
-        ? `${told.job}.allowance`
-        : told.job
-  return `${told.kind}.${about}.${told.epochMs}`
+    notice.kind === 'health'
+      ? notice.finding.check
+      : notice.allowance
+        ? `${notice.job}.allowance`
+        : notice.job
+  return `${notice.kind}.${about}.${notice.epochMs}`
 }
 
-/** One line for the site's own program. Its keys keep their meaning. */
-export function jsonLine(site: string, told: Told): string {
-  const { kind, epochMs } = told
-  const first = { id: noticeId(told), kind, site, epochMs }
-  if (told.kind === 'health') {
-    const { check, severity, text, todo } = told.finding
-    const state = told.isOver ? 'over' : 'begun'
+/** Formats one JSON line for the site's hook program. Its keys are a stable interface. */
+export function jsonLine(site: string, notice: Told): string {
+  const { kind, epochMs } = notice
+  const first = { id: noticeId(notice), kind, site, epochMs }
+  if (notice.kind === 'health') {
+    const { check, severity, text, todo } = notice.finding
+    const state = notice.isOver ? 'over' : 'begun'
     return `${JSON.stringify({ ...first, state, check, severity, text, todo })}\n`
   }
-  const { job, name, user, to, state, total, done, failed, cancelled, spent, budget } = told
-  const { allowance, failure, lines = '' } = told
+  const { job, name, user, to, state, total, done, failed, cancelled, spent, budget } = notice
+  const { allowance, failure, lines = '' } = notice
   return `${JSON.stringify({
     ...first,
     job,
@@ -62,20 +62,20 @@ export function jsonLine(site: string, told: Told): string {
         gets: String(allowance.gets),
       },
     }),
-    text: sentence(told),
+    text: sentence(notice),
     ...(failure && { failure }),
     ...(lines !== '' && { lines }),
   })}\n`
 }
 
-/** A whole mail, of one message or of several. */
+/** Formats a complete mail for one or more notifications. */
 export function mailText(
   site: string,
   { from, to }: Envelope,
   all: readonly [Told, ...Told[]],
 ): string {
   const [first] = all
-  const subject = all.length > 1 ? `${all.length} messages about jobs` : subjectOf(first)
+  const subject = all.length > 1 ? `${all.length} job notifications` : subjectOf(first)
   const message = { subject, id: noticeId(first), epochMs: first.epochMs }
   return composeMail(site, { from, to }, { ...message, body: all.map(bodyOf).join('\n') })
 }
@@ -108,7 +108,7 @@ export function composeMail(
 /** RFC 5322, 2.1.1. */
 const lineBytesMax = 998
 
-/** Splits between characters, so that each line is valid UTF-8. */
+/** Splits a long line at character boundaries, so that each part is valid UTF-8. */
 function splitLine(line: string): string[] {
   const lines = ['']
   let bytes = 0
@@ -124,21 +124,21 @@ function splitLine(line: string): string[] {
   return lines
 }
 
-/** The event, for the subject and for the first sentence. */
+/** Describes the event, for the subject and for the first sentence. */
 function eventOf({ kind, state, failed }: JobNotice): readonly [subject: string, sentence: string] {
   switch (kind) {
     case 'end':
-      return [state, `It has ended: ${state}.`]
+      return [state, `The job has ended: ${state}.`]
     case 'fail':
       return failed > 0
-        ? ['a task has failed', 'The first of its tasks has failed.']
-        : [`it has failed (${state})`, `It has ended without completing: ${state}.`]
+        ? ['a task failed', 'A task has failed.']
+        : [`failed (${state})`, `The job ended without completing: ${state}.`]
     case 'budget':
-      return ['its budget is nearly spent', 'Nine tenths of its budget are spent.']
+      return ['budget nearly exhausted', "90% of the job's budget is spent."]
     case 'start':
-      return ['it has started', 'The first of its tasks runs.']
+      return ['started', 'The first task has started.']
     case 'stuck':
-      return ['it finds no place', 'None of its tasks has found a place for an hour.']
+      return ['cannot be placed', 'No task could be placed for an hour.']
     default: {
       const percent = walltimePercentOf(kind)
       const limit = percent === 100 ? 'its time limit' : `${percent}% of its time limit`
@@ -159,69 +159,70 @@ function causeOf({ kind, failure, detail }: JobNotice): string {
   return `Task ${failure.task} failed: ${printable(failure.detail)}.${remedy}\n`
 }
 
-function subjectOf(told: Told): string {
-  if (told.kind === 'health') {
-    const { severity, check } = told.finding
-    return told.isOver ? `over: ${check}` : `${severity}: ${check}`
+function subjectOf(notice: Told): string {
+  if (notice.kind === 'health') {
+    const { severity, check } = notice.finding
+    return notice.isOver ? `resolved: ${check}` : `${severity}: ${check}`
   }
-  const { name, job, done, total, allowance } = told
-  if (allowance) return `the allowance of ${printable(allowance.name)} is nearly spent`
-  const what = eventOf(told)[0]
+  const { name, job, done, total, allowance } = notice
+  if (allowance) return `the allowance of ${printable(allowance.name)} is nearly exhausted`
+  const what = eventOf(notice)[0]
   return `${printable(name)} ${job.slice(0, 4)}: ${what}, ${done} of ${total} tasks done`
 }
 
-function sentence(told: JobNotice): string {
-  const { done, total, failed, cancelled, spent, budget } = told
+function sentence(notice: JobNotice): string {
+  const { done, total, failed, cancelled, spent, budget } = notice
   const tasks = `${done} of ${total} tasks are done, ${failed} failed, ${cancelled} cancelled`
-  const money = `${formatCredits(spent)} of ${formatCredits(budget)} spent`
-  if (told.allowance) {
-    const { name, until, spent: used, gets } = told.allowance
+  const cost = `${formatCredits(spent)} of ${formatCredits(budget)} spent`
+  if (notice.allowance) {
+    const { name, until, spent: used, gets } = notice.allowance
     return (
-      `${formatCredits(used)} of the ${formatCredits(gets)} that ${printable(name)} pays ` +
-      `with until the end of ${until} are spent. Of this job ${tasks}; ${money}.`
+      `${printable(name)} has spent ${formatCredits(used)} of an allowance of ` +
+      `${formatCredits(gets)} for the period ending ${until}. This job: ${tasks}; ${cost}.`
     )
   }
-  return `${eventOf(told)[1]} ${tasks}; ${money}.`
+  return `${eventOf(notice)[1]} ${tasks}; ${cost}.`
 }
 
-function bodyOf(told: Told): string {
-  if (told.kind === 'health') {
-    const { text, todo, sinceEpochMs } = told.finding
+function bodyOf(notice: Told): string {
+  if (notice.kind === 'health') {
+    const { text, todo, sinceEpochMs } = notice.finding
     const lasted =
       sinceEpochMs === undefined
         ? ''
-        : `, after ${formatDuration(Math.max(0, Math.floor((told.epochMs - sinceEpochMs) / 1_000)))}`
-    return told.isOver ? `It is over${lasted}: ${text}\n` : `${text}\n  ${todo}\n`
+        : ' after ' +
+          `${formatDuration(Math.max(0, Math.floor((notice.epochMs - sinceEpochMs) / 1_000)))}`
+    return notice.isOver ? `Resolved${lasted}: ${text}\n` : `${text}\n  ${todo}\n`
   }
-  const { job, name, lines = '' } = told
+  const { job, name, lines = '' } = notice
   const written =
     lines === ''
       ? ''
-      : `\nIts last lines:\n${lines
+      : `\nLast lines of output:\n${lines
           .split('\n')
           .map((line) => `  ${printable(line)}\n`)
           .join('')}\n`
-  const more = told.kind === 'stuck' || told.state === 'expired' ? 'why' : 'logs'
+  const more = notice.kind === 'stuck' || notice.state === 'expired' ? 'why' : 'logs'
   // The owner chooses the recipients and the job's name, so the mail must identify the owner.
-  const title = `Job ${job}, ${printable(name)}\nSubmitted by ${told.user}.`
+  const title = `Job ${job}, ${printable(name)}\nSubmitted by ${notice.user}.`
   return (
-    `${title}\n${sentence(told)}\n${causeOf(told)}${written}` +
+    `${title}\n${sentence(notice)}\n${causeOf(notice)}${written}` +
     `  gridnode status ${job}\n  gridnode ${more} ${job}\n`
   )
 }
 
-/** As RFC 2047 has it, where there is more than ASCII. */
+/** Encodes header text according to RFC 2047 if it is long or not printable ASCII. */
 function headerText(text: string): string {
   if (/^[\x20-\x7e]{0,200}$/.test(text)) return text
   const words: string[] = []
   let word = ''
-  for (const sign of text) {
+  for (const character of text) {
     // An encoded word has at most 75 characters.
-    if (Buffer.byteLength(word + sign) > 42) {
+    if (Buffer.byteLength(word + character) > 42) {
       words.push(word)
       word = ''
     }
-    word += sign
+    word += character
   }
   return [...words, word]
     .map((one) => `=?UTF-8?B?${Buffer.from(one).toString('base64')}?=`)

@@ -1,8 +1,9 @@
-// Tells people and programs outside what waits in the table `notices`, and what health finds.
+// Delivers the pending notifications in the table `notices`, and health findings, by mail and to
+// the hook program.
 //
-// Invariants: a message is tried until it was taken, for a day at most, and keeps its id; four are
-// given at once, each with a deadline; an owner gets 20 messages in an hour, and then one with all
-// that has come meanwhile.
+// Invariants: a notification is retried with the same ID until it is accepted, for at most a day.
+// At most four deliveries run concurrently, each with a timeout. A user receives at most 20
+// messages per hour, and then one digest of the rest.
 
 import type { JobId, SiteName } from '../../protocol/base/ids.ts'
 import type { JobNotice, Notice } from '../../protocol/machine/model/notice-records.ts'
@@ -25,15 +26,15 @@ export interface NoticesParts {
   readonly files: UsageFiles
   readonly logger: Logger
   readonly bounds?: Partial<typeof boundsDefault>
-  /** As it counts now. */
+  /** Returns the current configuration. */
   config(): Config['notify']
   health(): Promise<HealthResponse>
-  /** The last ones that the first failed task has written. */
+  /** Returns the last output lines of the job's first failed task. */
   lastLines(job: JobId): Promise<string>
 }
 
 export interface Notices {
-  /** Something new waits, or the config is another. */
+  /** Schedules a poll. Call it after a notice is added or the configuration changes. */
   look(): void
   stop(): void
 }
@@ -49,7 +50,7 @@ const boundsDefault = {
   hourMs,
   inOne: 500,
   recordsAtOnce: 100,
-  /** What comes together is looked at once. */
+  /** Debounce delay, so that a burst of notices causes one poll. */
   togetherMs: 50,
   healthEveryMs: minuteMs,
   healthAfterMs: 5 * minuteMs,
@@ -68,26 +69,29 @@ export function openNotices(parts: NoticesParts): Notices {
   const { site, loop, files, logger } = parts
   const bounds = { ...boundsDefault, ...parts.bounds }
   const stopping = new AbortController()
-  const teller = openTeller({
+  const deliverer = openTeller({
     site,
     signal: stopping.signal,
     programMs: bounds.programMs,
     config: parts.config,
   })
   const tries = new Map<string, { readonly count: number; readonly againMs: number }>()
-  /** What is being given, or was taken and is still in the table; by key and time. */
+  /**
+   * Notices that are being delivered, or were delivered but are still in the table, by key and
+   * time.
+   */
   const busy = new Set<string>()
-  /** When each owner was told of late. */
-  const told = new Map<string, readonly number[]>()
-  /** Owners who get all that waits in one message, as soon as they may have another. */
-  const crowded = new Set<string>()
-  let giving = 0
+  /** Times of the recent notifications to each user. */
+  const sentTimes = new Map<string, readonly number[]>()
+  /** Rate-limited users, whose next message is a digest of all their pending notices. */
+  const rateLimited = new Set<string>()
+  let active = 0
   let timer: Timer | undefined
   let soon: Timer | undefined
   let retry: Timer | undefined
-  let [isKeeping, isKeepingAgain] = [false, false]
+  let [isExporting, isExportPending] = [false, false]
 
-  const over = ({ key, notice }: Waiting, taken: boolean): void => {
+  const finish = ({ key, notice }: Waiting, taken: boolean): void => {
     const { epochMs } = notice
     const { rejected } = recipients(notice)
     if (rejected.length > 0 && parts.config().mail !== '') {
@@ -105,31 +109,34 @@ export function openNotices(parts: NoticesParts): Notices {
     const count = tries.get(key)?.count ?? 0
     const pauseMs = bounds.pausesMs[Math.min(count, bounds.pausesMs.length - 1)]!
     const isLast = clock.now() + pauseMs > notice.epochMs + bounds.givenUpMs
-    logger.warn(isLast ? 'a message is given up' : 'a message is tried again', { about: key, why })
-    if (isLast) return over(one, false)
+    logger.warn(isLast ? 'notification failed; giving up' : 'notification failed; will retry', {
+      about: key,
+      why,
+    })
+    if (isLast) return finish(one, false)
     tries.set(key, { count: count + 1, againMs: clock.monotonicMs() + pauseMs })
   }
 
-  const give = async (user: string, to: string, all: readonly Waiting[]): Promise<void> => {
+  const deliver = async (user: string, to: string, all: readonly Waiting[]): Promise<void> => {
     for (const one of all) busy.add(nameOf(one))
-    giving++
-    told.set(user, [...(told.get(user) ?? []), clock.now()])
+    active++
+    sentTimes.set(user, [...(sentTimes.get(user) ?? []), clock.now()])
     try {
       const messages = await withLines(
         all.map(({ notice }) => notice),
         parts.lastLines,
       )
       const addresses = to === '' ? [] : to.split(',')
-      await teller.tell(all[0]!.key, addresses, messages as unknown as Messages)
-      for (const one of all) over(one, true)
+      await deliverer.tell(all[0]!.key, addresses, messages as unknown as Messages)
+      for (const one of all) finish(one, true)
     } catch (error) {
       for (const one of all) {
         busy.delete(nameOf(one))
         if (!stopping.signal.aborted) failed(one, messageOf(error))
       }
     }
-    giving--
-    look()
+    active--
+    schedulePoll()
   }
 
   const recipients = (notice: JobNotice) => {
@@ -137,40 +144,40 @@ export function openNotices(parts: NoticesParts): Notices {
     return recipientsOf(notice, mail === '' ? [] : mailDomains)
   }
 
-  /** Comma-separated; '' when no mail may go to them. */
+  /** Returns the permitted recipients, comma-separated, or '' if there are none. */
   const addressOf = (notice: JobNotice): string => recipients(notice).accepted.join(',')
 
-  /** Returns after how long there is more to be done for this owner. */
-  const tellOwner = (user: string, waiting: readonly Waiting[]): number => {
+  /** Delivers a user's notices. Returns the delay until the rate limit allows more. */
+  const notifyUser = (user: string, waiting: readonly Waiting[]): number => {
     const now = clock.now()
-    const late = (told.get(user) ?? []).filter((atMs) => atMs > now - bounds.hourMs)
-    told.set(user, late)
-    if (late.length >= bounds.anHour) {
-      crowded.add(user)
-      return late[0]! + bounds.hourMs - now
+    const recent = (sentTimes.get(user) ?? []).filter((atMs) => atMs > now - bounds.hourMs)
+    sentTimes.set(user, recent)
+    if (recent.length >= bounds.anHour) {
+      rateLimited.add(user)
+      return recent[0]! + bounds.hourMs - now
     }
-    const isOne = crowded.delete(user)
+    const isDigest = rateLimited.delete(user)
     for (const [to, all] of Map.groupBy(waiting, ({ notice }) => addressOf(notice))) {
-      if (to === '' && parts.config().run === '') for (const one of all) over(one, false)
-      else void give(user, to, all.slice(0, isOne ? bounds.inOne : 1))
+      if (to === '' && parts.config().run === '') for (const one of all) finish(one, false)
+      else void deliver(user, to, all.slice(0, isDigest ? bounds.inOne : 1))
     }
     return Infinity
   }
 
-  const look = (): void => {
+  const schedulePoll = (): void => {
     if (stopping.signal.aborted) return
     soon ??= clock.after(bounds.togetherMs, () => {
       soon = undefined
-      lookNow()
+      poll()
     })
   }
 
-  const lookNow = (): void => {
+  const poll = (): void => {
     if (stopping.signal.aborted) return
     const all = sorted(loop.tables, 'notices').map(([key, notice]) => ({ key, notice }))
     const names = new Set(all.map(nameOf))
     for (const name of busy) if (!names.has(name)) busy.delete(name)
-    accounts()
+    exportUsage()
     const now = clock.monotonicMs()
     const due: Waiting[] = []
     let nextMs = Infinity
@@ -181,15 +188,15 @@ export function openNotices(parts: NoticesParts): Notices {
       else due.push({ key, notice })
     }
     for (const [user, waiting] of Map.groupBy(due, ({ notice: { user: one } }) => one)) {
-      if (giving < bounds.atOnce) nextMs = Math.min(nextMs, tellOwner(user, waiting))
+      if (active < bounds.atOnce) nextMs = Math.min(nextMs, notifyUser(user, waiting))
     }
     timer?.stop()
-    timer = nextMs === Infinity ? undefined : clock.after(nextMs, look)
+    timer = nextMs === Infinity ? undefined : clock.after(nextMs, schedulePoll)
     watch.look()
   }
 
-  /** One batch after the other: the disk may be slow, or full. */
-  const keepAccounts = async (): Promise<void> => {
+  /** Writes usage records one batch at a time, because the disk may be slow or full. */
+  const writeUsageBatch = async (): Promise<void> => {
     const waits = (usage: string): boolean =>
       get(loop.tables, 'notices', `usage/${usage}`) !== undefined
     await files.publish(waits)
@@ -201,23 +208,23 @@ export function openNotices(parts: NoticesParts): Notices {
     }
   }
 
-  const accounts = (): void => {
-    isKeepingAgain = isKeeping
-    if (isKeeping) return
-    isKeeping = true
-    void keepAccounts()
+  const exportUsage = (): void => {
+    isExportPending = isExporting
+    if (isExporting) return
+    isExporting = true
+    void writeUsageBatch()
       .catch((error: unknown) => {
-        logger.warn('usage records cannot be written; they are tried again', {
+        logger.warn('cannot write usage records; will retry', {
           error: messageOf(error),
         })
         retry ??= clock.after(minuteMs, () => {
           retry = undefined
-          accounts()
+          exportUsage()
         })
       })
       .finally(() => {
-        isKeeping = false
-        if (isKeepingAgain) look()
+        isExporting = false
+        if (isExportPending) schedulePoll()
       })
   }
 
@@ -226,11 +233,11 @@ export function openNotices(parts: NoticesParts): Notices {
     afterMs: bounds.healthAfterMs,
     isWanted: () => parts.config().site.length > 0,
     health: parts.health,
-    tell: (notice) => teller.tell(notice.finding.check, parts.config().site, [notice]),
+    tell: (notice) => deliverer.tell(notice.finding.check, parts.config().site, [notice]),
   })
-  look()
+  schedulePoll()
   return {
-    look,
+    look: schedulePoll,
     stop() {
       stopping.abort()
       for (const one of [timer, soon, retry]) one?.stop()
