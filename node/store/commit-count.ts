@@ -1,19 +1,19 @@
-// Counts the commits of a database in a small file beside it. LevelDB drops a cut or damaged end of
-// its write-ahead log without a message, and an older copy opens like any other. A node that went
-// on from either would use statement numbers again.
+// Counts the commits of a database in a small file next to it. LevelDB silently drops a truncated
+// or damaged end of its write-ahead log, and opens an older copy like any other. A daemon that
+// continued from either would reuse statement numbers.
 //
 // Invariants: the count is written after its commit is durable, so it is never ahead of a complete
-// database. It is not synced. After a power failure it may be behind or unreadable, and then proves
-// nothing.
+// database. It is not synced, so after a power failure it may be stale or unreadable, and then
+// proves nothing.
 
 import { closeSync, constants, openSync, readFileSync, writeSync } from 'node:fs'
 import { crc32 } from 'node:zlib'
 import { storeError } from './store-error.ts'
 
 export interface CommitCount {
-  /** The count when the file was opened; 0 when there was none. */
+  /** The count when the file was opened; 0 if there was none. */
   readonly last: number
-  /** Throws the errors of the file system. */
+  /** Writes the count. Propagates file system errors. */
   set(commits: number): void
   close(): void
 }
@@ -22,7 +22,7 @@ export function commitCountPath(database: string): string {
   return `${database}.commits`
 }
 
-/** Creates the file when it is absent. Throws a StoreError: DISK_FULL, STORE_FAILED. */
+/** Opens the file, creating it if necessary. Throws a StoreError: DISK_FULL, STORE_FAILED. */
 export function openCommitCount(database: string): CommitCount {
   const path = commitCountPath(database)
   try {
@@ -45,7 +45,7 @@ export function openCommitCount(database: string): CommitCount {
 
 const digits = 16
 
-/** Always of one length, so that each overwrites the one before. */
+/** Formats a fixed-length line, so that each write overwrites the previous one completely. */
 function lineOf(commits: number): string {
   const text = String(commits).padStart(digits, '0')
   return `${text} ${crc32(text).toString(16).padStart(8, '0')}\n`

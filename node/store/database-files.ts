@@ -1,9 +1,10 @@
-// Keeps the files of a database while LevelDB opens it, and puts them back if it is not whole.
-// LevelDB rewrites a database when it opens it. It deletes the write-ahead log, even parts that it
-// could not read, and makes a new database where CURRENT is missing.
+// Preserves the files of a database while LevelDB opens it, and restores them if it is damaged.
+// LevelDB rewrites a database on opening: it deletes the write-ahead log, including parts that it
+// could not read, and creates a new database if CURRENT is missing.
 //
-// Invariants: no commit is made while files are kept, so putting them back loses nothing; a crash
-// at any point leaves the database or the kept files, and the next opening takes what there is.
+// Invariants: nothing is committed while files are preserved, so restoring them loses nothing. A
+// crash at any point leaves the database or the preserved files, and the next open uses whichever
+// exists.
 
 import {
   existsSync,
@@ -19,61 +20,60 @@ import { syncDirectory } from '../system/files.ts'
 import { StoreError } from './store-error.ts'
 
 export interface KeptFiles {
-  /** The opened database is whole, so the kept files are deleted. */
+  /** Deletes the preserved files, after the database was opened intact. */
   drop(): void
-  /** Restores the database as it was found, now or at the next opening. It must be closed. */
+  /** Restores the database to its original state, now or at the next open. It must be closed. */
   putBack(): void
-  /** Changes nothing: another process has the database open. */
+  /** Leaves the database unchanged, because another process has it open. */
   leave(): void
 }
 
 const firstManifest = 'MANIFEST-000001'
 
-/** Whether a database is there already. Throws CORRUPT when files are gone that every one has. */
+/** Returns whether a database exists. Throws CORRUPT if required files are missing. */
 export function findDatabase(directory: string): boolean {
-  const kept = keptPath(directory)
-  if (!existsSync(directory) && existsSync(kept)) rename(kept, directory)
+  const preserved = preservedPath(directory)
+  if (!existsSync(directory) && existsSync(preserved)) rename(preserved, directory)
   mkdirSync(directory, { recursive: true, mode: 0o700 })
   const names = readdirSync(directory)
-  const gone = (name: string): StoreError =>
+  const missing = (name: string): StoreError =>
     new StoreError(
       'CORRUPT',
-      `the database ${directory} ` +
-        `has lost ${name}; check the disk, keep a copy of the directory, and put the missing files ` +
-        'back if they can still be had',
+      `the database ${directory} has lost ${name}; check the disk, keep a copy of the ` +
+        'directory, and restore the missing files if possible',
     )
   if (!names.includes('CURRENT')) {
-    // A first start that was cut short leaves neither tables nor commits.
-    if (names.some(isOfLaterStart)) throw gone('its file CURRENT')
+    // An interrupted first start leaves neither tables nor commits.
+    if (names.some(isOfLaterStart)) throw missing('its file CURRENT')
     return false
   }
   const manifest = readFileSync(join(directory, 'CURRENT'), 'utf8').trimEnd()
-  if (!names.includes(manifest)) throw gone(`the file ${manifest.slice(0, 40)} that CURRENT names`)
-  if (manifest !== firstManifest && !names.some(isLog)) throw gone('its write-ahead log')
+  if (!names.includes(manifest)) throw missing(`the file ${manifest.slice(0, 40)} named in CURRENT`)
+  if (manifest !== firstManifest && !names.some(isLog)) throw missing('its write-ahead log')
   return true
 }
 
-/** Keeps nothing where the file system has no links. */
+/** Preserves the files as hard links. Does nothing if the file system does not support them. */
 export function keepFiles(directory: string): KeptFiles {
-  const kept = keptPath(directory)
-  const isOlder = existsSync(kept)
-  if (!isOlder) linkAll(directory, kept)
+  const preserved = preservedPath(directory)
+  const isOlder = existsSync(preserved)
+  if (!isOlder) linkAll(directory, preserved)
   const remove = (): void => {
-    if (!existsSync(kept)) return
-    rename(kept, `${kept}.old`)
-    rmSync(`${kept}.old`, { recursive: true, force: true })
+    if (!existsSync(preserved)) return
+    rename(preserved, `${preserved}.old`)
+    rmSync(`${preserved}.old`, { recursive: true, force: true })
   }
   return {
     drop: remove,
     putBack() {
-      if (!existsSync(kept)) return
+      if (!existsSync(preserved)) return
       try {
-        rmSync(`${kept}.old`, { recursive: true, force: true })
-        rename(directory, `${kept}.old`)
-        rename(kept, directory)
-        rmSync(`${kept}.old`, { recursive: true, force: true })
+        rmSync(`${preserved}.old`, { recursive: true, force: true })
+        rename(directory, `${preserved}.old`)
+        rename(preserved, directory)
+        rmSync(`${preserved}.old`, { recursive: true, force: true })
       } catch {
-        // The caller tells why it could not be opened. The kept files stay for the next time.
+        // The caller reports why the open failed. The preserved files remain for the next attempt.
       }
     },
     leave() {
@@ -82,10 +82,13 @@ export function keepFiles(directory: string): KeptFiles {
   }
 }
 
-/** LevelDB changes none of these files once another start has begun; it only deletes them. */
-function linkAll(directory: string, kept: string): void {
-  const partial = `${kept}.partial`
-  for (const left of [partial, `${kept}.old`]) rmSync(left, { recursive: true, force: true })
+/**
+ * Hard links suffice, because LevelDB never modifies the files of an earlier start; it only deletes
+ * them.
+ */
+function linkAll(directory: string, preserved: string): void {
+  const partial = `${preserved}.partial`
+  for (const left of [partial, `${preserved}.old`]) rmSync(left, { recursive: true, force: true })
   mkdirSync(partial, { mode: 0o700 })
   try {
     for (const name of readdirSync(directory)) {
@@ -98,10 +101,10 @@ function linkAll(directory: string, kept: string): void {
     throw error
   }
   syncDirectory(partial)
-  rename(partial, kept)
+  rename(partial, preserved)
 }
 
-/** Files that are not the database: its lock, and what LevelDB logs for people. */
+/** Files that contain no data: the lock file and LevelDB's diagnostic logs. */
 const ownNames: ReadonlySet<string> = new Set(['LOCK', 'LOG', 'LOG.old'])
 const noLinks: ReadonlySet<string> = new Set(['EPERM', 'ENOSYS', 'ENOTSUP', 'EOPNOTSUPP'])
 
@@ -110,7 +113,7 @@ function rename(from: string, to: string): void {
   syncDirectory(dirname(to))
 }
 
-function keptPath(directory: string): string {
+function preservedPath(directory: string): string {
   return `${directory}.opening`
 }
 

@@ -1,7 +1,7 @@
-// Keeps the high-water mark: the newest head that this site has shown to others, in a file outside
-// the database. A database that is older than its mark (a restored backup, a lost write) would make
-// an honest site contradict itself, so it is refused with QUARANTINE. Invariant: the mark is on the
-// disk before the checkpoint that it names leaves the site.
+// Stores the high-water mark, the newest head that this site has published, in a file outside the
+// database. A database that is older than its mark (a restored backup, a lost write) would make an
+// honest site contradict itself, so it is rejected with QUARANTINE. Invariant: the mark is durable
+// before its checkpoint is published.
 
 import { readFileSync, renameSync } from 'node:fs'
 import { dirname } from 'node:path'
@@ -15,10 +15,10 @@ import { syncDirectory, writeSynced } from '../system/files.ts'
 import type { Store } from './level.ts'
 import { StoreError, storeError } from './store-error.ts'
 
-/** In the data directory, beside the database. */
+/** File name in the data directory, next to the database. */
 export const markName = 'ledger.mark'
 
-/** A head that was shown to another site. */
+/** A head that was published to another site. */
 export interface Mark {
   readonly origin: string
   readonly size: number
@@ -43,7 +43,7 @@ export function markOf(head: LedgerHead): Mark {
   }
 }
 
-/** Makes the mark durable; call it after the commit and before the checkpoint leaves. */
+/** Writes the mark durably. Call it after the commit and before the checkpoint is published. */
 export function raiseMark(path: string, mark: Mark): void {
   const { origin, size, root: rootHash } = mark
   const text = encode({ origin, size, root: rootHash, check: checkOf(mark) })
@@ -57,22 +57,24 @@ export function raiseMark(path: string, mark: Mark): void {
   }
 }
 
-/** Raises the mark to this head, unless it is there already. It is never lowered. */
+/** Raises the mark to this head unless it is already there. Never lowers it. */
 export function raiseMarkTo(path: string, mark: Mark): void {
   const before = readMark(path)
   if (before?.origin === mark.origin && before.size >= mark.size) {
     if (before.size === mark.size && before.root === mark.root) return
     throw new StoreError(
       'QUARANTINE',
-      `the mark ${path} says that ${before.size} entries of ` +
-        `${mark.origin} with root ${before.root} were shown to others, the database has ` +
-        `${mark.size} with root ${mark.root}`,
+      `the high-water mark ${path} records that ${before.size} entries of ${mark.origin} with ` +
+        `root ${before.root} were published, but the database has ${mark.size} with root ` +
+        `${mark.root}`,
     )
   }
   raiseMark(path, mark)
 }
 
-/** The mark; undefined when none was ever raised. Throws CORRUPT when the file is damaged. */
+/**
+ * Returns the mark, or undefined if none was ever written. Throws CORRUPT if the file is damaged.
+ */
 export function readMark(path: string): Mark | undefined {
   let content: string
   try {
@@ -86,8 +88,8 @@ export function readMark(path: string): Mark | undefined {
   if (!found.ok || found.value.check !== checkOf(found.value)) {
     throw new StoreError(
       'CORRUPT',
-      `the high-water mark ${path} is damaged; ask the peers how far ` +
-        'they have seen this log before going on',
+      `the high-water mark ${path} is damaged; before continuing, ask the peers how much of ` +
+        'this ledger they have seen',
     )
   }
   const { origin, size, root: rootHash } = found.value
@@ -95,8 +97,7 @@ export function readMark(path: string): Mark | undefined {
 }
 
 /**
- * Compares the database with its mark. Throws QUARANTINE when it has lost or changed what was
- * shown.
+ * Compares the database with its mark. Throws QUARANTINE if published entries were lost or changed.
  */
 export async function checkMark(
   path: string,
@@ -108,39 +109,39 @@ export async function checkMark(
   const quarantine = (what: string): StoreError =>
     new StoreError(
       'QUARANTINE',
-      `${what}. The ` +
-        'database was restored from a backup or has lost writes. Going on would contradict what ' +
-        'peers have seen, so this log stays closed. Keep a copy of the directory as it is. If the ' +
-        'newest copy of db/ can still be had, put that back; otherwise begin a new epoch with what ' +
-        'there is: gridnode ledger recover',
+      `${what}. The database was restored from a backup or has lost writes. Continuing would ` +
+        'contradict what peers have seen, so the ledger stays closed. Keep an unmodified copy of ' +
+        'the directory. Restore the newest copy of db/ if it is available; otherwise start a new ' +
+        'epoch from the remaining data: gridnode ledger recover',
     )
   const shown =
-    `the mark ${path} says that ${mark.size} entries of ${mark.origin} were shown to ` + 'others'
+    `the high-water mark ${path} records that ${mark.size} entries of ${mark.origin} were ` +
+    'published'
   if (!head) throw quarantine(`${shown}, but the database has no ledger`)
   if (markOf(head).origin !== mark.origin) {
-    throw quarantine(`${shown}, but the database holds ${markOf(head).origin}`)
+    throw quarantine(`${shown}, but the database contains ${markOf(head).origin}`)
   }
   if (head.frontier.size < mark.size) {
     throw quarantine(`${shown}, but the database has only ${head.frontier.size}`)
   }
   const marked = fromHex(mark.root)
   if (!marked || !sameBytes(await rootAt(store, mark.size), marked)) {
-    throw quarantine(`${shown}, but the first ${mark.size} entries of the database are others`)
+    throw quarantine(`${shown}, but the first ${mark.size} entries of the database differ`)
   }
 }
 
-/** The root of the first `size` entries, from stored tree nodes. */
+/** Computes the root hash of the first `size` entries from stored tree nodes. */
 async function rootAt(store: Pick<Store, 'get'>, size: number): Promise<Uint8Array> {
-  const wanted: string[] = []
+  const keys: string[] = []
   frontierAt(size, (level, index) => {
-    wanted.push(nodeKey(level, index))
+    keys.push(nodeKey(level, index))
     return new Uint8Array(32)
   })
   const nodes = new Map<string, Uint8Array>()
-  for (const key of wanted) {
+  for (const key of keys) {
     const node = await store.get('ledgerNodes', key)
     if (!(node instanceof Uint8Array)) {
-      throw new StoreError('CORRUPT', `the tree node ${key} is missing in the database`)
+      throw new StoreError('CORRUPT', `tree node ${key} is missing from the database`)
     }
     nodes.set(key, node)
   }

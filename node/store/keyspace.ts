@@ -1,6 +1,6 @@
-// Maps tables to keys in the database: each table has a number, and a key is `<number>:<key>`.
-// Invariant: a number is never used for another table, even after its table is gone. Number 0 is
-// for the store itself.
+// Maps tables to database keys: each table has a number, and a key is `<number>:<key>`. Invariant:
+// a number is never reused, even after its table is removed. Number 0 is reserved for the store
+// itself.
 
 import { assert } from '../../protocol/base/assert.ts'
 import { coldTables, volatileTables, type CoreTables } from '../../protocol/machine/model/tables.ts'
@@ -36,7 +36,7 @@ type Volatile =
   | 'tariffsAsked'
 type StoredTable = Exclude<keyof CoreTables, Volatile>
 
-/** The store's own records: the version of the layout and the marks of commits. */
+/** The store's own records: the layout version and the commit marks. */
 export const ownNamespace = 0
 
 const numbers: Readonly<Record<StoredTable, number>> = {
@@ -140,7 +140,7 @@ export function isStored(table: string): boolean {
   return !volatileTables.has(table)
 }
 
-/** Tables that are kept in memory while the node runs. */
+/** Stored tables that are also held in memory while the daemon runs. */
 export const hotStoredTables: readonly string[] = storedTables.filter(
   (table) => !coldTables.has(table),
 )
@@ -158,13 +158,13 @@ export function storedKey(namespace: number, key: string): string {
   return `${prefixOf(namespace)}:${key}`
 }
 
-/** All keys of a namespace: from `first` on and before `end`. */
+/** Returns the key range of a namespace: `first` is inclusive and `end` exclusive. */
 export function boundsOf(namespace: number): { readonly first: string; readonly end: string } {
   const prefix = prefixOf(namespace)
   return { first: `${prefix}:`, end: `${prefix};` }
 }
 
-/** The key within its namespace. */
+/** Strips the namespace prefix from a stored key. */
 export function innerKey(stored: string): string {
   return stored.slice(prefixDigits + 1)
 }

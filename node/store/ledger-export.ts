@@ -1,8 +1,9 @@
-// Exports a ledger as static files, a C2SP tlog-tiles directory: `checkpoint` (signed by the log
-// key), `tile/<level>/…` and `tile/entries/…`. It can be checked without anything else. Invariants:
-// a new directory appears whole or not at all. An older export of the same log is continued, and is
-// whole at every moment, because its checkpoint is replaced last. Memory is that of one tile. The
-// head is read once, and entries below its size never change.
+// Exports a ledger as a self-contained C2SP tlog-tiles directory: `checkpoint` (signed with the log
+// key), `tile/<level>/…` and `tile/entries/…`.
+//
+// Invariants: a new directory appears atomically. An older export of the same log is extended, and
+// stays valid throughout because its checkpoint is replaced last. Only one tile is in memory at a
+// time. The head is read once, and entries below its size never change.
 
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
@@ -22,15 +23,18 @@ import { StoreError, storeError } from './store-error.ts'
 export interface Exported {
   readonly origin: string
   readonly size: number
-  /** Written now: all of a new export, the new ones of one that was continued. */
+  /** Number of files written by this call. */
   readonly files: number
 }
 
 export interface ExportOptions {
-  /** The head to write and its signed checkpoint; by default the newest, signed with the key. */
+  /**
+   * The head to export and its signed checkpoint. The default is the newest head, signed with the
+   * log key.
+   */
   readonly signed?: { readonly head: LedgerHead; readonly note: string }
   readonly signal?: AbortSignal
-  /** Texts of snapshots of this log. */
+  /** Snapshots of this log. */
   readonly snapshots?: Pick<SnapshotFiles, 'sizes' | 'read'>
   /** Called after each file. */
   readonly onFile?: (done: { readonly files: number; readonly of: number }) => void
@@ -45,15 +49,15 @@ interface Job {
 }
 
 const checkpointName = 'checkpoint'
-/** The index of the first entry that is there, in a line. */
+/** File that contains the index of the first available entry, on one line. */
 export const prunedName = 'pruned'
-/** Texts of books, by their number of entries. */
+/** Directory of snapshots, named by their number of entries. */
 export const snapshotsName = 'snapshot'
 
 /**
- * Exports the ledger in `store` into `directory`, which does not exist yet or is an older export of
- * the same log. Throws a StoreError: EXPORT_REFUSED, CORRUPT, DISK_FULL, STORE_FAILED; or the
- * signal's reason.
+ * Exports the ledger in `store` to `directory`, which must not exist or must contain an older
+ * export of the same log. Throws a StoreError (EXPORT_REFUSED, CORRUPT, DISK_FULL, STORE_FAILED) or
+ * the signal's reason.
  */
 export async function exportLedger(
   store: Pick<Store, 'get' | 'range'>,
@@ -69,7 +73,7 @@ export async function exportLedger(
   const note = options.signed?.note ?? signHead(head, { origin, logKey })
   const job: Job = { store, origin, head, note, options }
   try {
-    if (existsSync(target)) return await goOn(job, directory, logKey.publicKey)
+    if (existsSync(target)) return await extendExport(job, directory, logKey.publicKey)
     return await writeNew(job, target)
   } catch (error) {
     options.signal?.throwIfAborted()
@@ -100,12 +104,13 @@ async function writeNew(job: Job, target: string): Promise<Exported> {
   }
 }
 
-/** Continues an older export. If it is interrupted, the older one stays whole. */
-async function goOn(job: Job, directory: string, publicKey: Uint8Array): Promise<Exported> {
+/** Extends an older export, which remains valid if this is interrupted. */
+async function extendExport(job: Job, directory: string, publicKey: Uint8Array): Promise<Exported> {
   const target = resolve(directory)
-  const from = await sizeThere(job, directory, publicKey)
+  const from = await existingSize(job, directory, publicKey)
   const exported = await writeFiles(job, target, from)
-  // Who has read an older checkpoint may still ask for its partial tiles, until they are full.
+  // A reader of an older checkpoint may still request its partial tiles, so they stay until the
+  // full tile exists.
   for (const tile of tilesFor({ from, size: exported.size })) {
     const partial = join(target, `${tilePath(tile)}.p`)
     if (tile.width === tileWidth) rmSync(partial, { recursive: true, force: true })
@@ -113,8 +118,10 @@ async function goOn(job: Job, directory: string, publicKey: Uint8Array): Promise
   return exported
 }
 
-/** How many entries the export in `directory` has; refused unless it is one of this very log. */
-async function sizeThere(
+/**
+ * Returns the number of entries in an existing export. Throws unless it is an export of this log.
+ */
+async function existingSize(
   { store, origin, head }: Job,
   directory: string,
   publicKey: Uint8Array,
@@ -122,18 +129,17 @@ async function sizeThere(
   const refused = (what: string): StoreError =>
     new StoreError(
       'EXPORT_REFUSED',
-      `${directory} ` +
-        `exists already and ${what}; name a directory that does not exist, or that holds an export ` +
-        `of ${origin}`,
+      `${directory} already exists and ${what}; specify a new directory, or one that contains ` +
+        `an export of ${origin}`,
     )
   const path = join(directory, checkpointName)
-  if (!existsSync(path)) throw refused('holds no checkpoint')
+  if (!existsSync(path)) throw refused('contains no checkpoint')
   if (statSync(path).size > headBounds.bytesMax) throw refused('its checkpoint cannot be read')
   const note = parseNote(readFileSync(path, 'utf8'), headBounds)
   const checkpoint = note.ok ? parseCheckpoint(note.value.text) : note
   if (!note.ok || !checkpoint.ok) throw refused('its checkpoint cannot be read')
-  const { origin: there, size, rootHash } = checkpoint.value
-  if (there !== origin) throw refused(`is an export of ${there}`)
+  const { origin: existingOrigin, size, rootHash } = checkpoint.value
+  if (existingOrigin !== origin) throw refused(`is an export of ${existingOrigin}`)
   if (!verifyNote(note.value, { name: origin, publicKey })) {
     throw refused('its checkpoint is not signed by the key of this log')
   }
@@ -141,11 +147,12 @@ async function sizeThere(
     throw refused(`has ${size} entries, more than the ${head.frontier.size} of this ledger`)
   }
   const own = await withNodes(store, (nodeAt) => root(frontierAt(size, nodeAt)))
-  if (!sameBytes(own, rootHash)) throw refused(`has other entries than the first ${size} here`)
+  if (!sameBytes(own, rootHash))
+    throw refused(`its entries differ from the first ${size} of this ledger`)
   return size
 }
 
-/** What a log of `from` entries lacks, and the checkpoint after everything else. */
+/** Writes the files that an export of `from` entries lacks, and the checkpoint last. */
 async function writeFiles(
   { store, origin, head, note, options }: Job,
   directory: string,
@@ -154,22 +161,22 @@ async function writeFiles(
   const { size } = head.frontier
   const tiles = tilesFor({ from, size })
   const of = tiles.length + 1
-  const folders = new Set<string>()
+  const directories = new Set<string>()
   for (const [files, tile] of tiles.entries()) {
     options.signal?.throwIfAborted()
     const path = tilePath(tile)
     const bytes = await readTile(store, tile)
-    // It was pruned here. An older export may still have it, and keeps it.
+    // The bundle was pruned locally. An older export retains its copy.
     if (!bytes) continue
-    writeWhole(join(directory, path), bytes)
-    for (let at = dirname(path); at !== '.'; at = dirname(at)) folders.add(join(directory, at))
+    writeAtomically(join(directory, path), bytes)
+    for (let at = dirname(path); at !== '.'; at = dirname(at)) directories.add(join(directory, at))
     options.onFile?.({ files: files + 1, of })
   }
   await writePruned(store, directory)
   writeSnapshots(options, directory, size)
-  for (const folder of folders) syncDirectory(folder)
+  for (const parent of directories) syncDirectory(parent)
   syncDirectory(directory)
-  writeWhole(join(directory, checkpointName), Buffer.from(note))
+  writeAtomically(join(directory, checkpointName), Buffer.from(note))
   syncDirectory(directory)
   options.onFile?.({ files: of, of })
   return { origin, size, files: of }
@@ -180,20 +187,20 @@ async function writePruned(store: Pick<Store, 'get'>, directory: string): Promis
   const below = await prunedBelow(store)
   const first = tilePath({ level: 'entries', index: 0, width: tileWidth })
   if (below === 0 || existsSync(join(directory, first))) return
-  writeWhole(join(directory, prunedName), Buffer.from(`${below}\n`))
+  writeAtomically(join(directory, prunedName), Buffer.from(`${below}\n`))
 }
 
 function writeSnapshots({ snapshots }: ExportOptions, directory: string, size: number): void {
   for (const each of snapshots?.sizes() ?? []) {
     const path = join(directory, snapshotsName, String(each))
     const text = each > size || existsSync(path) ? undefined : snapshots?.read(each)
-    if (text !== undefined) writeWhole(path, Buffer.from(text))
+    if (text !== undefined) writeAtomically(path, Buffer.from(text))
   }
   if (existsSync(join(directory, snapshotsName))) syncDirectory(join(directory, snapshotsName))
 }
 
-/** Writes a file whole, and replaces what an interrupted export left. */
-function writeWhole(path: string, bytes: Uint8Array): void {
+/** Writes a file atomically, replacing any leftover from an interrupted export. */
+function writeAtomically(path: string, bytes: Uint8Array): void {
   mkdirSync(dirname(path), { recursive: true })
   writeSynced(`${path}.new`, bytes, { flag: 'w', mode: 0o644 })
   renameSync(`${path}.new`, path)

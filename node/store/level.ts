@@ -1,12 +1,12 @@
 // The database: keyed records in one directory, written in atomic, synced commits. Only this file
-// uses LevelDB. Invariants: a commit is on the disk as a whole before `commit` returns, or does not
-// count. Commits keep the order of their calls. After a failed one no other is taken, because the
-// disk's content is unknown until the next start.
+// uses LevelDB. Invariants: a commit is either entirely durable when `commit` returns or has no
+// effect. Commits are applied in call order. After a failed commit all further ones are rejected,
+// because the disk's state is unknown until the next start.
 //
-// LevelDB drops damaged parts of its files without a word. So each commit leaves a mark with the
-// sum of the checksums of all hot records: a missing mark between two others is a lost commit, a
-// sum that does not fit is a lost record, and fewer marks than the count beside the database are a
-// lost end. (Cold records are the ledger's, whose tree finds what is missing.)
+// LevelDB silently drops damaged parts of its files, so each commit writes a mark with the sum of
+// the checksums of all hot records. A gap between marks indicates a lost commit, a wrong sum a lost
+// record, and fewer commits than in the commit count file a lost tail. (Cold records belong to the
+// ledger, whose Merkle tree detects losses.)
 
 import { Level } from 'level'
 import { integer, record, shaped } from '../../protocol/base/shape.ts'
@@ -28,50 +28,50 @@ import { checksumOf, openRecord, sealRecord } from './sealed-record.ts'
 import { StoreError, storeError } from './store-error.ts'
 
 export interface Store {
-  /** Every stored record but those of the cold tables. */
+  /** Loads all stored records except those of the cold tables. */
   loadAll(): Promise<Tables>
-  /** All or nothing, and on the disk when it returns. Records of volatile tables are left out. */
+  /** Commits atomically and durably. Writes to volatile tables are ignored. */
   commit(writes: readonly Write[]): Promise<void>
   get(table: string, key: string): Promise<unknown>
   /** Records with from ≤ key < to, in byte order of their keys. */
   range(table: string, from: string, to: string): AsyncIterable<readonly [string, unknown]>
-  /** Writes all records of one moment into a new database. Commits go on meanwhile. */
+  /** Copies a consistent snapshot of all records to a new database, without blocking commits. */
   copyTo(directory: string): Promise<Copied>
   close(): Promise<void>
 }
 
 export interface Copied {
-  /** The last commit that the copy has. */
+  /** Number of the last commit in the copy. */
   readonly commits: number
   readonly records: number
 }
 
 const layoutVersion = 1
 const versionKey = storedKey(ownNamespace, 'version')
-/** More commits than the write-ahead log, 4 MiB, can hold. */
-const marksKept = 16_384
-const copiedAtOnce = 1_000
+/** Number of marks retained: more commits than fit in the 4 MiB write-ahead log. */
+const marksRetained = 16_384
+const copyBatchSize = 1_000
 
 export interface OpenOptions {
-  /** Opens a database that has lost its newest commits; only to begin a new epoch. */
+  /** Opens a database that has lost its newest commits. Only for starting a new epoch. */
   readonly acceptLostCommits?: boolean
 }
 
 /**
- * Opens or creates. What cannot be opened whole is left as it was found. Throws a StoreError:
- * LOCKED, CORRUPT, QUARANTINE, VERSION, DISK_FULL, STORE_FAILED.
+ * Opens or creates the database. A damaged database is left unchanged. Throws a StoreError: LOCKED,
+ * CORRUPT, QUARANTINE, VERSION, DISK_FULL, STORE_FAILED.
  */
 export async function openStore(directory: string, options: OpenOptions = {}): Promise<Store> {
-  let kept: KeptFiles | undefined
+  let preserved: KeptFiles | undefined
   let database: Level | undefined
   let commits: CommitCount | undefined
   try {
-    const isThere = findDatabase(directory)
-    kept = isThere ? keepFiles(directory) : undefined
+    const exists = findDatabase(directory)
+    preserved = exists ? keepFiles(directory) : undefined
     database = new Level(directory, {
       keyEncoding: 'utf8',
       valueEncoding: 'utf8',
-      createIfMissing: !isThere,
+      createIfMissing: !exists,
     })
     await database.open()
     await checkVersion(database)
@@ -79,14 +79,14 @@ export async function openStore(directory: string, options: OpenOptions = {}): P
     commits = openCommitCount(directory)
     if (!options.acceptLostCommits) requireCommits(directory, found.mark.sequence, commits.last)
     syncDirectory(directory)
-    kept?.drop()
+    preserved?.drop()
     return storeOn(database, directory, { found, commits })
   } catch (cause) {
     const error = storeError(cause, `opening the database ${directory}`)
     commits?.close()
     await database?.close()
-    if (error.code === 'LOCKED') kept?.leave()
-    else kept?.putBack()
+    if (error.code === 'LOCKED') preserved?.leave()
+    else preserved?.putBack()
     throw error
   }
 }
@@ -95,11 +95,11 @@ function requireCommits(directory: string, found: number, counted: number): void
   if (found >= counted) return
   throw new StoreError(
     'QUARANTINE',
-    `${commitCountPath(directory)} says that ${counted} commits ` +
-      `were made, but the database has only ${found}. It was restored from a backup or has lost ` +
-      'writes. Going on would contradict what peers have seen, so it stays closed. Keep a copy ' +
-      'of the directory as it is. If the newest copy of db/ can still be had, put that back; ' +
-      'otherwise begin a new epoch with what there is: gridnode ledger recover',
+    `${commitCountPath(directory)} records ${counted} commits, but the database has only ` +
+      `${found}. It was restored from a backup or has lost writes. Continuing would contradict ` +
+      'what peers have seen, so it stays closed. Keep an unmodified copy of the directory. ' +
+      'Restore the newest copy of db/ if it is available; otherwise start a new epoch from the ' +
+      'remaining data: gridnode ledger recover',
   )
 }
 
@@ -134,7 +134,8 @@ function storeOn(
     sequence += 1
     const key = markKey(sequence)
     batch.push({ type: 'put', key, value: sealRecord(key, { sequence, count, sum }) })
-    if (sequence > marksKept) batch.push({ type: 'del', key: markKey(sequence - marksKept) })
+    if (sequence > marksRetained)
+      batch.push({ type: 'del', key: markKey(sequence - marksRetained) })
     await database.batch(batch, { sync: true })
     commits.set(sequence)
   }
@@ -185,7 +186,7 @@ function storeOn(
   }
 }
 
-/** An iterator sees the database as it was when it was made. */
+/** Copies all records. An iterator reads a snapshot taken when it was created. */
 async function copyAll(database: Level, directory: string): Promise<Copied> {
   const copy = new Level(directory, {
     keyEncoding: 'utf8',
@@ -197,7 +198,7 @@ async function copyAll(database: Level, directory: string): Promise<Copied> {
   let [commits, records] = [0, 0]
   try {
     for (;;) {
-      const found = await iterator.nextv(copiedAtOnce)
+      const found = await iterator.nextv(copyBatchSize)
       if (found.length === 0) break
       for (const [key] of found) {
         if (key.startsWith(markKeys)) commits = Number(key.slice(markKeys.length))
@@ -205,7 +206,7 @@ async function copyAll(database: Level, directory: string): Promise<Copied> {
       records += found.length
       await copy.batch(found.map(([key, value]) => ({ type: 'put', key, value })))
     }
-    // A synced write takes those before it to the disk, too.
+    // A synced write also flushes all earlier writes.
     await copy.batch([{ type: 'del', key: markKey(0) }], { sync: true })
   } finally {
     await iterator.close()
@@ -239,8 +240,8 @@ async function checkVersion(database: Level): Promise<void> {
     for await (const key of database.keys({ limit: 1 })) {
       throw new StoreError(
         'CORRUPT',
-        `it has records (${key.slice(0, 40)}) but no version: ` +
-          'damaged, or not a database of gridnode',
+        `it has records (${key.slice(0, 40)}) but no version: it is damaged or not a gridnode ` +
+          'database',
       )
     }
     await database.put(versionKey, sealRecord(versionKey, layoutVersion), { sync: true })
@@ -250,31 +251,31 @@ async function checkVersion(database: Level): Promise<void> {
   if (version !== layoutVersion) {
     throw new StoreError(
       'VERSION',
-      `its layout has version ${String(version)}, this gridnode ` +
-        `reads version ${layoutVersion}; use the gridnode that wrote it`,
+      `its layout version is ${String(version)}, but this gridnode supports version ` +
+        `${layoutVersion}; use the gridnode version that wrote it`,
     )
   }
 }
 
 interface Mark {
   readonly sequence: number
-  /** Hot records, and the sum of their checksums. */
+  /** Number of hot records. `sum` is the sum of their checksums. */
   readonly count: number
   readonly sum: number
 }
 
 interface Survey {
   readonly mark: Mark
-  /** The checksum of each hot record, under its stored key. */
+  /** The checksum of each hot record, by stored key. */
   readonly checks: Map<string, number>
 }
 
 const whole = integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
 const markShape = record({ sequence: whole, count: whole, sum: whole })
-/** A million checksums of 32 bits stay below; more wrap around. */
+/** The sum of a million 32-bit checksums stays below this; larger sums wrap around. */
 const sumModulus = 2 ** 52
 
-/** Looks at every mark and every hot record; throws CORRUPT when something is missing. */
+/** Checks every mark and every hot record. Throws CORRUPT if any is missing. */
 async function survey(database: Level, directory: string): Promise<Survey> {
   const mark = await lastMark(database, directory)
   const checks = new Map<string, number>()
@@ -290,7 +291,7 @@ async function survey(database: Level, directory: string): Promise<Survey> {
   if (checks.size !== mark.count || sum !== mark.sum) {
     throw lost(
       directory,
-      `commit ${mark.sequence} left ${mark.count} records, ${checks.size} are there`,
+      `commit ${mark.sequence} left ${mark.count} records, but ${checks.size} were found`,
     )
   }
   return { mark, checks }
@@ -314,8 +315,8 @@ async function lastMark(database: Level, directory: string): Promise<Mark> {
 function lost(directory: string, what: string): StoreError {
   return new StoreError(
     'CORRUPT',
-    `the database ${directory} has lost records (${what}); check ` +
-      'the disk, keep a copy of the directory, and do not go on with it',
+    `the database ${directory} has lost records (${what}); check the disk, keep a copy of the ` +
+      'directory, and stop using it',
   )
 }
 

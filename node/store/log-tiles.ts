@@ -1,6 +1,6 @@
-// Reads tiles and proofs of the log from the database, for exports and servers. Invariants: memory
-// is that of one tile or one proof, whatever the size of the log. If something is missing that must
-// be there, the answer is CORRUPT, never empty. Only pruned entries may be missing.
+// Reads tiles and proofs of the Merkle log from the database, for exports and servers. Invariants:
+// only one tile or proof is in memory, regardless of the log's size. Missing data causes a CORRUPT
+// error, never an empty result. Only pruned entries may be missing.
 
 import { assert } from '../../protocol/base/assert.ts'
 import type { NodeAt } from '../../protocol/base/merkle.ts'
@@ -13,14 +13,14 @@ import { StoreError } from './store-error.ts'
 type Reading = Pick<Store, 'get' | 'range'>
 
 /**
- * The bytes of a tile that the log has; undefined for entries that were pruned. Throws CORRUPT when
- * a part of it is missing.
+ * Returns the bytes of an existing tile, or undefined for pruned entries. Throws CORRUPT if part of
+ * it is missing.
  */
 export function readTile(store: Reading, tile: Tile): Promise<Uint8Array | undefined> {
   return tile.level === 'entries' ? readBundle(store, tile) : readHashTile(store, tile, tile.level)
 }
 
-/** The entries below this index were pruned, or are being pruned. */
+/** Returns the index below which entries have been or are being pruned. */
 export async function prunedBelow(store: Pick<Store, 'get'>): Promise<number> {
   const pruned = (await store.get('pruned', 'own')) as PrunedRecord | undefined
   return pruned?.below ?? 0
@@ -59,31 +59,31 @@ async function readHashTile(
 }
 
 /**
- * Calls `work` with stored tree nodes. It is called twice, first with zeros, and must ask for the
- * same nodes both times. A proof asks for some hundred at most.
+ * Calls `work` with stored tree nodes. It is called twice, first with zeros, and must request the
+ * same nodes both times. A proof needs at most a few hundred.
  */
 export async function withNodes<T>(
   store: Pick<Reading, 'get'>,
   work: (nodeAt: NodeAt) => T,
 ): Promise<T> {
-  const wanted = new Set<string>()
+  const keys = new Set<string>()
   work((level, index) => {
-    wanted.add(nodeKey(level, index))
+    keys.add(nodeKey(level, index))
     return new Uint8Array(32)
   })
   const nodes = new Map<string, Uint8Array>()
-  for (const key of wanted) {
+  for (const key of keys) {
     const node = await store.get('ledgerNodes', key)
     if (!(node instanceof Uint8Array)) throw missing(`tree node ${key}`)
     nodes.set(key, node)
   }
   return work((level, index) => {
     const node = nodes.get(nodeKey(level, index))
-    assert(node, 'the same nodes are asked for both times')
+    assert(node, 'both passes request the same nodes')
     return node
   })
 }
 
 function missing(what: string): StoreError {
-  return new StoreError('CORRUPT', `${what} is missing in the database`)
+  return new StoreError('CORRUPT', `${what} is missing from the database`)
 }

@@ -1,5 +1,5 @@
-// Encodes a stored record: a checksum, then its text. The checksum covers the key, too, so a record
-// under a wrong key is found like one with a flipped bit.
+// Encodes a stored record as a checksum followed by its text. The checksum also covers the key, so
+// a record under the wrong key is detected like a flipped bit.
 
 import { crc32 } from 'node:zlib'
 import { pack, unpack } from '../../protocol/base/record.ts'
@@ -12,21 +12,20 @@ export function sealRecord(storedKey: string, value: unknown): string {
   return checksum(storedKey, text) + text
 }
 
-/** The value; throws CORRUPT when the bytes are not those that were written under this key. */
+/** Decodes a record. Throws CORRUPT if the bytes are not those written under this key. */
 export function openRecord(storedKey: string, stored: string): unknown {
   const text = stored.slice(checksumDigits)
   if (stored.slice(0, checksumDigits) !== checksum(storedKey, text)) {
     throw new StoreError(
       'CORRUPT',
-      `the stored record ${printable(storedKey)} is damaged: its ` +
-        'checksum does not fit; check the disk, keep a copy of the directory, and do not go on ' +
-        'with it',
+      `the stored record ${printable(storedKey)} is damaged: checksum mismatch; check the ` +
+        'disk, keep a copy of the directory, and stop using it',
     )
   }
   return unpack(text)
 }
 
-/** The checksum of a sealed record, as a number. */
+/** Returns the checksum of a sealed record as a number. */
 export function checksumOf(stored: string): number {
   return Number.parseInt(stored.slice(0, checksumDigits), 16)
 }

@@ -1,17 +1,16 @@
-// Stores the texts of the newest snapshots beside the database: `snapshots/<size>` in the data
-// directory. Invariants: a file under its name is whole. Its text is compared with the log when it
-// is read.
+// Stores the text of the newest snapshots in `snapshots/<size>` in the data directory. Invariants:
+// a file with its final name is complete. Readers verify its text against the ledger.
 
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { syncDirectory, writeSynced } from '../system/files.ts'
 
 export interface SnapshotFiles {
-  /** Ascending. */
+  /** Returns the stored sizes in ascending order. */
   sizes(): number[]
-  /** Undefined when there is none of that size. */
+  /** Returns undefined if there is no snapshot of that size. */
   read(size: number): string | undefined
-  /** On the disk when it returns. The oldest ones beyond the bound are deleted. */
+  /** Writes a snapshot durably, and deletes the oldest ones beyond the limit. */
   write(size: number, text: string): void
 }
 

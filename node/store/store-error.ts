@@ -1,30 +1,30 @@
-// Errors of the store, each with a code for the caller and a sentence for the administrator.
+// Store errors, each with a code for the caller and a message for the administrator.
 
 import { codeOf, Failure } from '../system/failure.ts'
 
 export type StoreCode =
   /** Another process has the database open. */
   | 'LOCKED'
-  /** A record, or a whole commit, is not what was written. */
+  /** A record or an entire commit differs from what was written. */
   | 'CORRUPT'
-  /** The disk has no room; nothing of the commit counts. */
+  /** The disk is full; the commit has no effect. */
   | 'DISK_FULL'
-  /** The database is older than what this site has told its peers. */
+  /** The database is older than what this site has published to its peers. */
   | 'QUARANTINE'
-  /** The process has only just started; it works later. */
+  /** The daemon has only just started; a later retry will succeed. */
   | 'EARLY'
-  /** Written by another version of this program. */
+  /** The database was written by an incompatible version of this program. */
   | 'VERSION'
-  /** Anything else that the file system or the database says. */
+  /** Any other file system or database error. */
   | 'STORE_FAILED'
-  /** The directory of an export is there already, or its ledger is empty. */
+  /** The export directory already exists, or the ledger is empty. */
   | 'EXPORT_REFUSED'
 
 export class StoreError extends Failure<StoreCode> {
   override readonly name = 'StoreError'
 }
 
-/** The error of a database or file operation as the caller should see it. */
+/** Converts a database or file system error to a StoreError. */
 export function storeError(error: unknown, doing: string): StoreError {
   if (error instanceof StoreError) return error
   const codes = chainOf(error).map(({ code }) => code)
@@ -44,8 +44,8 @@ export function storeError(error: unknown, doing: string): StoreError {
   if (codes.includes('LEVEL_LOCKED')) {
     return new StoreError(
       'LOCKED',
-      `${doing}: another gridnode has it open; stop that one first, ` +
-        'or start this one with a data directory of its own',
+      `${doing}: another gridnode process has it open; stop that process, or use a different ` +
+        'data directory',
       error,
     )
   }
@@ -56,8 +56,7 @@ export function storeError(error: unknown, doing: string): StoreError {
   ) {
     return new StoreError(
       'DISK_FULL',
-      `${doing}: the disk is full; make room and start again, ` +
-        'nothing that was acknowledged is lost',
+      `${doing}: the disk is full; free some space and restart (no acknowledged data was lost)`,
       error,
     )
   }
@@ -66,8 +65,8 @@ export function storeError(error: unknown, doing: string): StoreError {
   if (codes.includes('LEVEL_CORRUPTION') || /corruption/i.test(texts) || isEmptyTable) {
     return new StoreError(
       'CORRUPT',
-      `${doing}: the database is damaged (${texts}); check the ` +
-        'disk, keep a copy of the directory, and do not go on with this one',
+      `${doing}: the database is damaged (${texts}); check the disk, keep a copy of the ` +
+        'directory, and stop using it',
       error,
     )
   }
