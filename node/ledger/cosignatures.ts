@@ -1,4 +1,4 @@
-// The witnesses' lines under a head of this site's own log.
+// Collects the witnesses' cosignatures for a checkpoint of this site's Merkle log.
 
 import { fromBase64, toHex } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
@@ -6,7 +6,7 @@ import type { Tables } from '../../protocol/base/tables.ts'
 import { policyOf } from '../../protocol/rules/ledger/tables.ts'
 import { viewOf } from '../loop/tables.ts'
 
-/** Of the witnesses that have stored this very head. */
+/** Returns the signature lines of the witnesses that cosigned exactly this checkpoint. */
 export function cosignaturesOf(
   tables: Tables,
   { size, text }: { readonly size: number; readonly text: string },
@@ -15,12 +15,12 @@ export function cosignaturesOf(
   const root = toHex(fromBase64(rootHash) ?? new Uint8Array())
   const lines: string[] = []
   const view = viewOf(tables)
-  // A head has room for few lines: those that the policy counts come first.
+  // A checkpoint has a limited number of lines, so the witnesses named in the policy come first.
   const counted = new Set(policyOf(view).witnesses)
-  const kept = [...view.entries('cosigned')].toSorted(
+  const stored = [...view.entries('cosigned')].toSorted(
     ([a], [b]) => Number(counted.has(b as SiteName)) - Number(counted.has(a as SiteName)),
   )
-  for (const [, known] of kept) {
+  for (const [, known] of stored) {
     lines.push(
       ...known.filter((one) => one.size === size && one.root === root).map(({ line }) => line),
     )

@@ -1,9 +1,10 @@
-// Serves this site's own log while the node runs: signed heads, tiles, entries and proofs, from the
-// database.
+// Serves this site's Merkle log from the database while the daemon runs: signed checkpoints, tiles,
+// entries and proofs.
 //
-// Invariants: a head is signed only when it is on the disk and the high-water mark
-// (node/store/high-water-mark.ts) was raised to it, one at a time, so that the mark never falls. One size is
-// signed once. Nothing beyond the newest signed head is shown. A node in quarantine signs nothing.
+// Invariants: a head is signed only after it is durable and the high-water mark
+// (node/store/high-water-mark.ts) has been raised to it. Signing is serialized, so the mark never
+// decreases. Each size is signed once. Nothing beyond the newest signed head is published. A
+// quarantined daemon signs nothing.
 
 import { assert } from '../../protocol/base/assert.ts'
 import { formatCheckpoint, parseCheckpoint } from '../../protocol/base/checkpoint.ts'
@@ -27,16 +28,19 @@ export interface LiveLogParts {
   readonly store: Pick<Store, 'get' | 'range'>
   readonly logKey: KeyPair
   readonly markPath: string
-  /** Why this node may issue nothing; undefined: it may. Asked before each signature. */
+  /**
+   * Returns the reason why the daemon may not issue anything, or undefined. Checked before each
+   * signature.
+   */
   quarantined(): string | undefined
-  /** The process does not know yet whether its database is the newest [DELIVER-8]. */
+  /** Whether the daemon has yet to confirm that its database is current [DELIVER-8]. */
   early?(): boolean
-  /** Signature lines of witnesses for a head of this size, whose text they are of. */
+  /** Returns the witnesses' signature lines for the checkpoint with this size and text. */
   cosignatures?(head: { readonly size: number; readonly text: string }): readonly string[]
   readonly snapshots?: Pick<SnapshotFiles, 'sizes' | 'read'>
 }
 
-/** A head that may be shown to others. */
+/** A head that may be published. */
 export interface SignedHead {
   readonly head: LedgerHead
   /** The checkpoint with the log's signature, and the known cosignatures. */
@@ -48,34 +52,36 @@ export interface LogFile {
   readonly bytes: Uint8Array
 }
 
-/** Everything may throw a StoreError: CORRUPT, STORE_FAILED; signing also QUARANTINE, DISK_FULL. */
+/**
+ * Every method may throw a StoreError: CORRUPT, STORE_FAILED; signing also QUARANTINE, DISK_FULL.
+ */
 export interface LiveLog {
   readonly self: SiteName
   readonly origin: string
-  /** The newest head that is on the disk. */
+  /** Returns the newest durable head. */
   headAt(): Promise<LedgerHead>
-  /** Signs the newest head, after the mark was raised to it. */
+  /** Raises the high-water mark to the newest head and signs it. */
   checkpoint(): Promise<SignedHead>
-  /** The size of the newest signed head. Others may know the log up to there. */
+  /** Returns the size of the newest signed head, up to which other sites may know the log. */
   sizeShown(): number
-  /** The leaf, a signed note; undefined beyond the end or when it was pruned. */
+  /** Returns a leaf, which is a signed note; undefined if it is beyond the end or was pruned. */
   entry(index: number): Promise<string | undefined>
-  /** The index of the statement with that number, by its key in the ledger's tables. */
+  /** Returns the index of a statement, given the key of its number in the ledger's tables. */
   indexOf(number: string): Promise<number | undefined>
-  /** Sizes here and below are at most that of `headAt`: the caller has compared. */
+  /** Here and below, the caller must ensure that sizes do not exceed that of `headAt`. */
   rootAt(size: number): Promise<Uint8Array>
   inclusionProof(at: { readonly index: number; readonly size: number }): Promise<Uint8Array[]>
   consistencyProof(at: { readonly from: number; readonly to: number }): Promise<Uint8Array[]>
-  /** Undefined for a tile that no signed head of this log has. */
+  /** Returns undefined for a tile that no signed head covers. */
   tile(tile: Tile): Promise<Uint8Array | undefined>
   /**
-   * `checkpoint`, `tile/…` or `tile/entries/…`, as tlog-tiles names them; of a log whose first
-   * entries were pruned also `pruned` and `snapshot/<size>`.
+   * Returns `checkpoint`, `tile/…` or `tile/entries/…`, as named by tlog-tiles. A pruned log also
+   * has `pruned` and `snapshot/<size>`.
    */
   file(path: string): Promise<LogFile | undefined>
   /**
-   * A tlog-proof of the entry, under the newest head or under an older one of this log (which may
-   * have more cosignatures). Undefined when that head does not have the entry.
+   * Returns a tlog-proof of the entry under the newest head, or under an older head of this log
+   * (which may have more cosignatures). Undefined if that head does not include the entry.
    */
   receipt(index: number, under?: string): Promise<string | undefined>
 }
@@ -84,7 +90,7 @@ const checkpointBytesMax = 16 * 1024
 /** The largest file that a peer accepts. */
 const textBytesMax = 4 * 1024 * 1024
 
-/** Throws a StoreError: CORRUPT when there is no ledger or the mark is damaged. */
+/** Opens the log. Throws a StoreError CORRUPT if there is no ledger or the mark is damaged. */
 export async function openLiveLog(parts: LiveLogParts): Promise<LiveLog> {
   const { store } = parts
   const first = await readHead(store)
@@ -115,7 +121,10 @@ export async function openLiveLog(parts: LiveLogParts): Promise<LiveLog> {
     async file(path) {
       if (path === 'checkpoint') {
         if (parts.early?.()) {
-          throw new StoreError('EARLY', 'this node has just started; its head is shown in a moment')
+          throw new StoreError(
+            'EARLY',
+            'the daemon has just started; its checkpoint will be available shortly',
+          )
         }
         const { note } = await signing.newest()
         return { kind: 'checkpoint', bytes: Buffer.from(note) }
@@ -137,7 +146,9 @@ export async function openLiveLog(parts: LiveLogParts): Promise<LiveLog> {
   return live
 }
 
-/** Texts with which a reader of a pruned log begins. They are not part of tlog-tiles. */
+/**
+ * Returns the files from which a reader of a pruned log starts. They are not part of tlog-tiles.
+ */
 async function textFile(
   { store, snapshots }: LiveLogParts,
   path: string,
@@ -163,7 +174,7 @@ function openSigning(parts: LiveLogParts, origin: string): Signing {
   let last: { readonly head: LedgerHead; readonly text: string; readonly note: string } | undefined
   let tail: Promise<unknown> = Promise.resolve()
 
-  /** Public statements raise the mark themselves, perhaps while an older head is being read. */
+  /** Public statements also raise the mark, possibly while an older head is being read. */
   const newestHead = async (): Promise<LedgerHead> => {
     for (let head = await readHead(parts.store); ;) {
       const mark = readMark(markPath)
@@ -174,24 +185,24 @@ function openSigning(parts: LiveLogParts, origin: string): Signing {
     }
   }
   const sign = async (): Promise<SignedHead> => {
-    refuseQuarantined(parts)
+    requireNotQuarantined(parts)
     const head = await newestHead()
     if (originOf(head) !== origin) {
       throw new StoreError(
         'QUARANTINE',
-        `the log is ${originOf(head)} and not ${origin} any more; ` + 'start the node again',
+        `the log origin changed from ${origin} to ${originOf(head)}; restart the daemon`,
       )
     }
     const { size } = head.frontier
     if (last?.head.frontier.size !== size) {
       const text = formatCheckpoint({ origin, size, rootHash: root(head.frontier) })
-      // Asked again, because reading has taken time.
-      refuseQuarantined(parts)
+      // Checks again, because the state may have changed during the read.
+      requireNotQuarantined(parts)
       raiseMarkTo(markPath, markOf(head))
       last = { head, text, note: signNote(text, { name: origin, key: logKey }) }
       shown = Math.max(shown, size)
     }
-    refuseQuarantined(parts)
+    requireNotQuarantined(parts)
     const lines = parts.cosignatures?.({ size, text: last.text }) ?? []
     return { head: last.head, note: cosigned(last.note, lines) }
   }
@@ -208,18 +219,18 @@ function openSigning(parts: LiveLogParts, origin: string): Signing {
 function cosigned(note: string, lines: readonly string[]): string {
   if (lines.length === 0) return note
   const whole = withSignatureLines(note, lines)
-  assert(whole.ok, 'cosignatures that are kept are signature lines')
+  assert(whole.ok, 'stored cosignatures are valid signature lines')
   return whole.value
 }
 
-function refuseQuarantined({ quarantined }: LiveLogParts): void {
+function requireNotQuarantined({ quarantined }: LiveLogParts): void {
   const why = quarantined()
   if (why !== undefined) {
-    throw new StoreError('QUARANTINE', `this node signs no checkpoint: ${why}`)
+    throw new StoreError('QUARANTINE', `cannot sign a checkpoint: ${why}`)
   }
 }
 
-/** A checkpoint of this very log, as it or an earlier run signed it. */
+/** Parses a checkpoint of this log, signed by this process or an earlier one. */
 function openOwn(
   { logKey }: LiveLogParts,
   origin: string,
@@ -234,7 +245,7 @@ function openOwn(
         name: origin,
         publicKey: logKey.publicKey,
       }),
-    `a receipt stands under a head that ${origin} signed`,
+    `a receipt refers to a checkpoint signed by ${origin}`,
   )
   return { open: open.value, checkpoint: checkpoint.value }
 }

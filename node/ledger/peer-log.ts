@@ -1,11 +1,11 @@
-// Serves this site's log to the other members over the network between nodes: one file for each
-// request, with the names of tlog-tiles. Also has the header and the answer, for both sides.
+// Serves this site's Merkle log to other members over the peer network, one file per request, with
+// tlog-tiles paths. Also defines the wire format for both sides:
 //
-//     header   {"kind":"gridnode/v1/log","path":"tile/0/000"}
-//     answer   a byte 1, then the file; or a byte 0 alone: no such file
+// - header: `{"kind":"gridnode/v1/log","path":"tile/0/000"}`
+// - response: a byte 1 followed by the file, or a single byte 0 if the file does not exist
 //
-// Invariants: a member gets no more than its rate; memory is that of a bounded number of files,
-// however many members read.
+// Invariants: each member is rate-limited, and the number of files in memory is bounded regardless
+// of the number of readers.
 
 import { decode, encode } from '../../protocol/base/encoding.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
@@ -26,11 +26,11 @@ export const fileAbsent = 0
 export interface PeerLogBounds {
   readonly filesPerMinute: number
   readonly bytesPerMinute: number
-  /** Files that are read or sent at once, to all members together. */
+  /** Maximum number of files being read or sent concurrently, across all members. */
   readonly inWorkMax: number
 }
 
-/** Enough for an audit of a million entries in some two minutes. */
+/** These limits allow an audit of a million entries in about two minutes. */
 export const peerLogBounds: PeerLogBounds = {
   filesPerMinute: 6_000,
   bytesPerMinute: 1024 * 1024 * 1024,
@@ -38,9 +38,12 @@ export const peerLogBounds: PeerLogBounds = {
 }
 
 export interface PeerLog {
-  /** Whether a bulk stream with this header asks for a file of the log. */
+  /** Whether a bulk stream with this header requests a log file. */
   isAsked(header: string): boolean
-  /** Throws an error whose code is sent: `malformed`, `busy`, `quarantined`, `internal`. */
+  /**
+   * Streams the response. Throws an error whose code is sent to the peer: `malformed`, `busy`,
+   * `quarantined`, `internal`.
+   */
   serve(from: SiteName, header: string): AsyncGenerator<Uint8Array, void, undefined>
 }
 
@@ -55,25 +58,26 @@ export function openPeerLog(
   const { filesPerMinute, bytesPerMinute, inWorkMax } = { ...peerLogBounds, ...bounds }
   const files = openRate(filesPerMinute, limits.sitesMax)
   const bytes = openRate(bytesPerMinute, limits.sitesMax)
-  let inWork = 0
+  let active = 0
   return {
     isAsked: (header) => header.startsWith(headerStart),
     async *serve(from, header) {
       const decoded = decode(header, { bytesMax: headerBytesMax })
-      const asked = decoded.ok ? shaped(headerShape, decoded.value) : decoded
-      if (!asked.ok) throw told('malformed', asked.refusal.detail)
-      if (!files.allow(from)) throw told('busy', 'too many files of the log; go on more slowly')
-      if (inWork >= inWorkMax) throw told('busy', 'too many read the log at once; come again')
-      inWork += 1
+      const request = decoded.ok ? shaped(headerShape, decoded.value) : decoded
+      if (!request.ok) throw peerError('malformed', request.refusal.detail)
+      if (!files.allow(from)) throw peerError('busy', 'ledger file rate limit exceeded; slow down')
+      if (active >= inWorkMax)
+        throw peerError('busy', 'too many concurrent ledger reads; try again')
+      active += 1
       try {
-        const file = await fileOf(log, asked.value.path)
+        const file = await fileOf(log, request.value.path)
         if (file && !bytes.allow(from, file.length)) {
-          throw told('busy', 'too many bytes of the log; go on more slowly')
+          throw peerError('busy', 'ledger byte rate limit exceeded; slow down')
         }
         yield Uint8Array.of(file ? filePresent : fileAbsent)
         if (file) yield file
       } finally {
-        inWork -= 1
+        active -= 1
       }
     },
   }
@@ -84,14 +88,15 @@ async function fileOf(log: Pick<LiveLog, 'file'>, path: string): Promise<Uint8Ar
     return (await log.file(path))?.bytes
   } catch (error) {
     if (error instanceof StoreError && error.code === 'QUARANTINE') {
-      throw told('quarantined', 'this site shows no head of its log at present')
+      throw peerError('quarantined', 'this site is not publishing a checkpoint at present')
     }
-    if (error instanceof StoreError && error.code === 'EARLY') throw told('busy', error.message)
+    if (error instanceof StoreError && error.code === 'EARLY')
+      throw peerError('busy', error.message)
     throw error
   }
 }
 
-/** An error that is sent to the other side. */
-function told(code: string, message: string): Error {
+/** Creates an error that is sent to the peer. */
+function peerError(code: string, message: string): Error {
   return Object.assign(new Error(message), { code })
 }

@@ -1,8 +1,10 @@
-// Prunes the first entries of the log: checks that they may go, and deletes them. The hash tiles
-// stay for ever, so every proof and head can still be checked. Invariants: only whole bundles are
-// deleted. Before that, two mirrors were read and have exactly these entries (by our own hash
-// tiles), the youngest of them is old enough, and the text of a later snapshot is here. After a
-// crash the rest is deleted later.
+// Prunes the oldest entries of the ledger: checks the preconditions and deletes the entries. Hash
+// tiles are never deleted, so every proof and checkpoint remains verifiable.
+//
+// Invariants: only complete bundles are deleted, and only after two mirrors were found to contain
+// exactly these entries (checked against the local hash tiles), the newest of them is past the
+// retention period, and the text of a later snapshot is stored. After a crash, deletion resumes
+// later.
 
 import { lstatSync, readFileSync, realpathSync, statSync } from 'node:fs'
 import { join } from 'node:path'
@@ -25,7 +27,7 @@ import type { SnapshotFiles } from '../store/snapshot-files.ts'
 import { Problem } from '../system/failure.ts'
 
 export interface PruneConstraint {
-  /** Rounded down to whole bundles. */
+  /** Index below which entries are pruned, rounded down to a bundle boundary. */
   readonly below: number
   /** Directories with exports of this log. */
   readonly mirrors: readonly string[]
@@ -33,7 +35,7 @@ export interface PruneConstraint {
   readonly nowEpochMs: number
 }
 
-/** What the core is then asked to drop. */
+/** The validated request that is passed to the state machine. */
 export interface Prunable {
   readonly below: number
   readonly snapshot: number
@@ -42,27 +44,31 @@ export interface Prunable {
 
 const bundleBytesMax = tileWidth * (2 + limits.statementBytes)
 const mirrorsMin = 2
-const dropAtOnce = 1_024
+const deletesPerCommit = 1_024
 
 type Reading = Pick<Store, 'get' | 'range'>
 
-/** @throws Problem `prune`: why these entries must stay, and what to do about it */
+/**
+ * Checks the preconditions for pruning.
+ *
+ * @throws Problem `prune`, with the reason why the entries must be retained and the fix
+ */
 export async function examinePrune(
   store: Reading,
   snapshots: SnapshotFiles,
-  constraint: PruneConstraint,
+  options: PruneConstraint,
 ): Promise<Prunable> {
-  const below = constraint.below - (constraint.below % tileWidth)
+  const below = options.below - (options.below % tileWidth)
   const head = (await store.get('ledgerHead', 'head')) as LedgerHead | undefined
   if (!head || below === 0 || below > head.frontier.size) {
     throw problem(
-      `expected an index from ${tileWidth} on, as whole bundles of ${tileWidth} ` +
-        `entries are dropped, and at most ${head?.frontier.size ?? 0}, which are here; got ` +
-        String(constraint.below),
+      `expected an index from ${tileWidth} (entries are pruned in bundles of ${tileWidth}) to ` +
+        `${head?.frontier.size ?? 0} (the size of the ledger), got ` +
+        String(options.below),
     )
   }
   const snapshot = await snapshotAbove(store, snapshots, below)
-  const mirrors = mirrorPaths(constraint.mirrors)
+  const mirrors = mirrorPaths(options.mirrors)
   const pruned = (await store.get('pruned', 'own')) as PrunedRecord | undefined
   const sites = new Set<SiteName>()
   let newestEpochMs = 0
@@ -77,30 +83,30 @@ export async function examinePrune(
       sites.add(statement.from === head.site ? statement.to : statement.from)
     }
   }
-  const ageMs = constraint.nowEpochMs - newestEpochMs
-  if (ageMs < constraint.retentionMs) {
+  const ageMs = options.nowEpochMs - newestEpochMs
+  if (ageMs < options.retentionMs) {
     throw problem(
-      `the youngest entry below ${below} is ${days(ageMs)} days old, and entries are ` +
-        `kept for ${days(constraint.retentionMs)} days (ledger.retention)`,
+      `the newest entry below ${below} is ${days(ageMs)} days old, but entries are retained ` +
+        `for ${days(options.retentionMs)} days (ledger.retention)`,
     )
   }
   sites.delete(head.site)
   return { below, snapshot, sites: [...sites].sort(compareBytes) }
 }
 
-/** The lowest snapshot at or above `below` whose text is here. */
+/** Returns the lowest snapshot at or above `below` whose text is stored locally. */
 async function snapshotAbove(
   store: Reading,
   snapshots: SnapshotFiles,
   below: number,
 ): Promise<number> {
   for (const size of snapshots.sizes().filter((one) => one >= below)) {
-    const said = (await store.get('snapshots', snapshotKey(size))) as IssuedSnapshot | undefined
+    const issued = (await store.get('snapshots', snapshotKey(size))) as IssuedSnapshot | undefined
     const text = snapshots.read(size)
-    if (said && text && stateOf(text.slice(0, -1).split('\n')) === said.state) return size
+    if (issued && text && stateOf(text.slice(0, -1).split('\n')) === issued.state) return size
   }
   throw problem(
-    `there is no snapshot at or above entry ${below}; make one: gridnode ledger ` + 'snapshot',
+    `there is no snapshot at or above entry ${below}; create one with: gridnode ledger snapshot`,
   )
 }
 
@@ -110,18 +116,20 @@ function mirrorPaths(directories: readonly string[]): string[] {
       try {
         return realpathSync(directory)
       } catch (cause) {
-        throw problem(`the mirror ${directory} cannot be read`, cause)
+        throw problem(`cannot read mirror ${directory}`, cause)
       }
     }),
   )
   if (paths.size >= mirrorsMin) return [...paths]
   throw problem(
-    `expected ${mirrorsMin} mirrors in different directories, got ${paths.size}; ` +
-      'write them with: gridnode ledger export DIR',
+    `expected ${mirrorsMin} mirrors in different directories, got ${paths.size}; create them ` +
+      'with: gridnode ledger export DIR',
   )
 }
 
-/** The entries of a bundle, which must be the same in all mirrors and fit our own hash tile. */
+/**
+ * Returns the entries of a bundle, after checking every mirror's copy against the local hash tile.
+ */
 async function mirrored(
   store: Reading,
   mirrors: readonly string[],
@@ -135,7 +143,7 @@ async function mirrored(
     if (!bundle.ok) throw problem(`${join(mirror, path)}: ${bundle.refusal.detail}`)
     const hashes = Buffer.concat(bundle.value.map(leafHash))
     if (!own || !sameBytes(hashes, own)) {
-      throw problem(`${join(mirror, path)} has other entries than this ledger`)
+      throw problem(`the entries in ${join(mirror, path)} do not match this ledger`)
     }
     entries = bundle.value
   }
@@ -146,18 +154,15 @@ function readMirror(mirror: string, path: string): Uint8Array {
   const file = join(mirror, path)
   try {
     if (!lstatSync(file).isFile() || statSync(file).size > bundleBytesMax) {
-      throw new Error('it is no bundle of entries')
+      throw new Error('not an entry bundle')
     }
     return readFileSync(file)
   } catch (cause) {
-    throw problem(
-      `the mirror has no ${file}; export the ledger there again, before it is pruned`,
-      cause,
-    )
+    throw problem(`the mirror lacks ${file}; export the ledger there again before pruning`, cause)
   }
 }
 
-/** Removes the entries below from the database, in commits of bounded size. */
+/** Deletes the entries below an index from the database, in commits of bounded size. */
 export async function dropEntries(
   store: Pick<Store, 'range' | 'commit'>,
   below: number,
@@ -166,7 +171,7 @@ export async function dropEntries(
     const keys: string[] = []
     for await (const [key] of store.range('ledgerEntries', entryKey(0), entryKey(below))) {
       keys.push(key)
-      if (keys.length === dropAtOnce) break
+      if (keys.length === deletesPerCommit) break
     }
     if (keys.length === 0) return
     await store.commit(keys.map((key) => ({ table: 'ledgerEntries', key, value: undefined })))

@@ -1,5 +1,5 @@
-// Reads entries and receipts that may prove a lie: entries of our log that contradict a peer's
-// statement, and receipts that contradict each other.
+// Reads entries and receipts that may prove misbehavior: local ledger entries that contradict a
+// peer's statement, and receipts that contradict each other.
 
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
@@ -11,14 +11,14 @@ import type { Store } from '../store/level.ts'
 
 type ReadEntries = Extract<Effect, { readonly kind: 'readEntries' }>
 
-/** The same search runs only once at a time, even if the peer repeats its statement. */
+/** Names a search, so that it runs only once at a time even if the peer repeats its statement. */
 export function searchName({ search, entries }: ReadEntries): string {
   return `search ${sha256Hex(JSON.stringify([search.proof, entries]))}`
 }
 
 /**
- * Reads the entries, and returns the event for them; undefined when the peer has only repeated what
- * the log has. Throws a StoreError: CORRUPT, STORE_FAILED.
+ * Reads the entries and returns their event, or undefined if the peer only repeated a statement
+ * that is already in the ledger. Throws a StoreError: CORRUPT, STORE_FAILED.
  */
 export async function readEntries(
   store: Pick<Store, 'get'>,
@@ -34,7 +34,10 @@ export async function readEntries(
   return notes[0] === search.note ? undefined : { kind: 'entriesRead', search, notes }
 }
 
-/** Looks for two receipts that put different statements of `site` at one index of another log. */
+/**
+ * Searches for two receipts that place different statements of `site` at the same index of another
+ * log.
+ */
 export async function readPlaces(
   store: Pick<Store, 'get' | 'range'>,
   site: SiteName,
@@ -42,19 +45,19 @@ export async function readPlaces(
 ): Promise<Omit<EventOf<'placeTaken'>, 'at'>[]> {
   const found: Omit<EventOf<'placeTaken'>, 'at'>[] = []
   for (const place of new Set(places)) {
-    const there: Included[] = []
+    const conflicting: Included[] = []
     // '0' is the character after '/'.
     for await (const [key] of store.range('receiptPlaces', `${place}/`, `${place}0`)) {
       const sid = key.slice(place.length + 1)
-      const kept = (await store.get('receipts', sid)) as KeptReceipt | undefined
-      const number = kept && numberKey(site, kept.peer, kept)
+      const receipt = (await store.get('receipts', sid)) as KeptReceipt | undefined
+      const number = receipt && numberKey(site, receipt.peer, receipt)
       const index = number && (await store.get('ledgerNumbers', number))
       const leaf =
         typeof index === 'number' ? await store.get('ledgerEntries', entryKey(index)) : undefined
-      if (kept && typeof leaf === 'string') there.push({ leaf, proof: kept.proof })
-      if (there.length === 2) break
+      if (receipt && typeof leaf === 'string') conflicting.push({ leaf, proof: receipt.proof })
+      if (conflicting.length === 2) break
     }
-    const [first, second] = there
+    const [first, second] = conflicting
     if (first && second) found.push({ kind: 'placeTaken', first, second })
   }
   return found

@@ -1,8 +1,8 @@
-// Rebuilds a lost ledger from an exported log: all of our own, or the public part of a peer's (the
-// federation, its members, our geneses, tariffs).
+// Rebuilds a lost ledger from an export: all of this site's own export, or the public part of a
+// peer's (the federation, its members, this site's genesis statements, tariffs).
 //
-// Invariants: every entry is checked by the rules of the live ledger. The root of all that was read
-// is that of the signed checkpoint, so no file of the export was cut, exchanged or changed.
+// Invariants: every entry is checked by the rules of the live ledger. The root hash of the entries
+// must match the signed checkpoint, so no file of the export was truncated, replaced or modified.
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -30,33 +30,33 @@ export interface ReadExport {
   /** The site that wrote the log. */
   readonly site: SiteName
   readonly entries: number
-  /** How many of them are in the new ledger. */
+  /** Number of entries imported into the new ledger. */
   readonly taken: number
 }
 
 /** Fills the empty `view` with the ledger of `self`. @throws Problem `untrue`, `system` */
 export function readExport(view: Draft<CoreTables>, self: SiteName, directory: string): ReadExport {
-  const untrue = (what: string): Problem => new Problem('untrue', `${directory}: ${what}`)
+  const invalid = (what: string): Problem => new Problem('untrue', `${directory}: ${what}`)
   const note = parseNote(readText(join(directory, 'checkpoint')), headBounds)
   const checkpoint = note.ok ? parseCheckpoint(note.value.text) : note
-  if (!note.ok || !checkpoint.ok) throw untrue('its checkpoint cannot be read')
+  if (!note.ok || !checkpoint.ok) throw invalid('cannot parse its checkpoint')
   const { origin, size, rootHash } = checkpoint.value
   const site = origin.split('/')[0] as SiteName
-  const entries = readEntries(directory, size, untrue)
+  const entries = readEntries(directory, size, invalid)
   if (!sameBytes(root(entries.frontier), rootHash)) {
-    throw untrue('its entries are not those of its checkpoint; run gridnode verify on it')
+    throw invalid('its entries do not match its checkpoint; run gridnode verify on it')
   }
   const taken =
     site === self
-      ? takeOwn(view, self, entries.parsed, untrue)
-      : takePublic(view, self, entries.parsed, untrue)
+      ? importOwn(view, self, entries.parsed, invalid)
+      : importPublic(view, self, entries.parsed, invalid)
   const member = view.get('ledgerMembers', site)
   const epoch = Number(/\/e([0-9]+)$/.exec(origin)?.[1])
   const verifier = member && logVerifier(member, site, { fed: openHead(view).federation, epoch })
   if (verifier?.name !== origin || !verifyNote(note.value, verifier)) {
-    throw untrue(`its checkpoint is not signed by the key of ${origin}`)
+    throw invalid(`its checkpoint is not signed by the key of ${origin}`)
   }
-  keepMembers(view, entries.parsed)
+  storeMembers(view, entries.parsed)
   view.put('federationNote', 'own', entries.parsed[0]?.note ?? '')
   return { site, entries: size, taken }
 }
@@ -67,8 +67,8 @@ function readText(path: string): string {
   } catch (cause) {
     throw new Problem(
       'system',
-      `cannot read ${path}: ${messageOf(cause)}; expected the directory ` +
-        'of an export, as gridnode ledger export writes it',
+      `cannot read ${path}: ${messageOf(cause)}; expected a directory written by gridnode ` +
+        'ledger export',
       cause,
     )
   }
@@ -77,7 +77,7 @@ function readText(path: string): string {
 function readEntries(
   directory: string,
   size: number,
-  untrue: (what: string) => Problem,
+  invalid: (what: string) => Problem,
 ): { readonly frontier: Frontier; readonly parsed: readonly ParsedStatement[] } {
   let frontier = emptyFrontier
   const parsed: ParsedStatement[] = []
@@ -91,23 +91,23 @@ function readEntries(
       throw new Problem('system', `cannot read ${path}: ${messageOf(cause)}`, cause)
     }
     const bundle = decodeBundle(bytes, width)
-    if (!bundle.ok) throw untrue(`${path}: ${bundle.refusal.detail}`)
+    if (!bundle.ok) throw invalid(`${path}: ${bundle.refusal.detail}`)
     for (const entry of bundle.value) {
       frontier = append(frontier, entry).frontier
       const one = parseStatement(Buffer.from(entry).toString('utf8'))
-      if (!one.ok) throw untrue(`entry ${parsed.length} is no statement`)
+      if (!one.ok) throw invalid(`entry ${parsed.length} is not a valid statement`)
       parsed.push(one.value)
     }
   }
   return { frontier, parsed }
 }
 
-/** Takes every entry in its order, so the log is the same as the exported one. */
-function takeOwn(
+/** Imports every entry in order, so that the log is identical to the exported one. */
+function importOwn(
   view: Draft<CoreTables>,
   self: SiteName,
   entries: readonly ParsedStatement[],
-  untrue: (what: string) => Problem,
+  invalid: (what: string) => Problem,
 ): number {
   for (const [index, parsed] of entries.entries()) {
     const logged =
@@ -116,33 +116,37 @@ function takeOwn(
         : countingMoney({ view, self: { site: self } }, (watched) =>
             logPlaced(watched, parsed, checkNow),
           )
-    if (!logged.ok) throw untrue(`entry ${index}: ${describeLedgerRefusal(logged.refusal)}`)
+    if (!logged.ok) throw invalid(`entry ${index}: ${describeLedgerRefusal(logged.refusal)}`)
   }
   return entries.length
 }
 
-/** Takes the federation, our own first genesis as entry 1, and then the public statements. */
-function takePublic(
+/**
+ * Imports the federation statement, this site's first genesis as entry 1, and then the public
+ * statements.
+ */
+function importPublic(
   view: View<CoreTables>,
   self: SiteName,
   entries: readonly ParsedStatement[],
-  untrue: (what: string) => Problem,
+  invalid: (what: string) => Problem,
 ): number {
   const isOwnGenesis = ({ statement }: ParsedStatement): boolean =>
     statement.kind === 'genesis' && statement.from === self && statement.e === 1
   const own = entries.find(isOwnGenesis)
   const [first] = entries
-  if (!first || !own) throw untrue(`it holds no genesis of ${self}`)
+  if (!first || !own) throw invalid(`it contains no genesis of ${self}`)
   const opened = logFederation(view, self, first, checkNow)
-  if (!opened.ok) throw untrue(`entry 0: ${describeLedgerRefusal(opened.refusal)}`)
+  if (!opened.ok) throw invalid(`entry 0: ${describeLedgerRefusal(opened.refusal)}`)
   let taken = 1
   for (const parsed of [own, ...entries.slice(1).filter((one) => !isOwnGenesis(one))]) {
     const { statement } = parsed
     if (statement.kind === 'federation' || statement.to !== everybody) continue
     const logged = logPlaced(view, parsed, checkNow)
-    // A peer may lack some of our own. They come back once a later epoch has begun.
+    // A peer may lack some of this site's statements. They are recovered after a later epoch has
+    // started.
     if (!logged.ok && statement.from !== self) {
-      throw untrue(
+      throw invalid(
         `${statement.kind} ${statement.n} of ${statement.from}: ` +
           describeLedgerRefusal(logged.refusal),
       )
@@ -152,8 +156,8 @@ function takePublic(
   return taken
 }
 
-/** The members' records, without addresses: those come with the first connection. */
-function keepMembers(view: View<CoreTables>, entries: readonly ParsedStatement[]): void {
+/** Stores the member records without addresses, which are learned on the first connection. */
+function storeMembers(view: View<CoreTables>, entries: readonly ParsedStatement[]): void {
   const policies = new Map<string, string>()
   for (const { statement, note } of entries) {
     const isAdmission = statement.kind === 'policy' && statement.about === 'admit'

@@ -1,5 +1,5 @@
-// Reads another member's log from its node, file by file. Invariants: every file has a deadline and
-// a bound for its size. The caller has to verify what it reads.
+// Reads another member's Merkle log from its daemon, file by file. Invariants: every read has a
+// timeout and a size limit. The caller must verify the data.
 
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { parseTilePath } from '../../protocol/base/tiles.ts'
@@ -9,12 +9,12 @@ import { clock } from '../system/clock.ts'
 import { codeOf } from '../system/failure.ts'
 import { fileAbsent, filePresent, logHeader } from './peer-log.ts'
 
-/** The shape that the verifier reads logs through. */
+/** The interface through which the verifier reads logs. */
 export interface RemoteLog {
   readonly name: string
   /**
-   * At most `bytesMax` + 1 bytes of a file, so that a longer one is noticed; undefined when the
-   * site has no such file. Throws a Failure: `down`, `broken`, `timeout`, `aborted`,
+   * Returns at most `bytesMax` + 1 bytes of a file, so that an oversized file is detected;
+   * undefined if the file does not exist. Throws a Failure: `down`, `broken`, `timeout`, `aborted`,
    * `unknown-site`, `malformed`, `busy`, `refused:…`.
    */
   read(path: string, bytesMax: number): Promise<Uint8Array | undefined>
@@ -22,9 +22,9 @@ export interface RemoteLog {
 
 export interface RemoteLogOptions {
   readonly signal?: AbortSignal
-  /** For one file, with all pauses while the site is busy. */
+  /** Timeout for one file, including retries while the site is busy. */
   readonly fileMs?: number
-  /** The pause between two attempts at a busy site. */
+  /** Delay between attempts while the site is busy. */
   readonly busyMs?: number
 }
 
@@ -42,23 +42,23 @@ export function remoteLog(
     name: site,
     async read(path, bytesMax) {
       if (!textPattern.test(path) && !parseTilePath(path)) return undefined
-      const late = clock.deadline(fileMs)
-      const stop = signal ? AbortSignal.any([signal, late]) : late
+      const timeout = clock.deadline(fileMs)
+      const stop = signal ? AbortSignal.any([signal, timeout]) : timeout
       const busy = (cause: unknown): Error =>
-        failure('busy', `${site} gives no more of its log for now; try again later`, cause)
+        failure('busy', `${site} is rate-limiting reads of its ledger; try again later`, cause)
       for (let wasBusy = false; ; wasBusy = true) {
         try {
           return await fetchFile(network.fetch(site, logHeader(path), stop), bytesMax)
         } catch (error) {
-          if (late.aborted && !signal?.aborted) {
+          if (timeout.aborted && !signal?.aborted) {
             if (wasBusy) throw busy(error)
-            throw failure('timeout', `${site} did not give ${path} in ${fileMs} ms`, error)
+            throw failure('timeout', `${site} did not return ${path} within ${fileMs} ms`, error)
           }
           if (codeOf(error) !== 'refused:busy') throw error
           await clock.sleep(busyMs, stop).catch((cause: unknown) => {
-            throw late.aborted && !signal?.aborted
+            throw timeout.aborted && !signal?.aborted
               ? busy(error)
-              : failure('aborted', 'reading the log was given up', cause)
+              : failure('aborted', 'reading the ledger was aborted', cause)
           })
         }
       }
@@ -73,14 +73,14 @@ async function fetchFile(
   const parts: Uint8Array[] = []
   let size = 0
   for await (const part of stream) {
-    // It is valid only until the next one is asked for.
+    // Copies the part, which is valid only until the next one is requested.
     parts.push(new Uint8Array(part))
     size += part.length
-    // One byte for the answer's kind, and one that shows that there is more.
+    // Allows one byte for the response type and one to detect an oversized file.
     if (size > bytesMax + 1) break
   }
   const bytes = Buffer.concat(parts)
   if (bytes[0] === fileAbsent && bytes.length === 1) return undefined
-  if (bytes[0] !== filePresent) throw failure('malformed', 'expected a file of the log')
+  if (bytes[0] !== filePresent) throw failure('malformed', 'expected a ledger file')
   return bytes.subarray(1, bytesMax + 2)
 }

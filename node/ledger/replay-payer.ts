@@ -1,8 +1,10 @@
-// Replays the logs of homes whose allocations pay, to see whether they cover a hold. A log is read
-// from the home's node and checked by the ledger's own rules. The result is kept, so the next hold
-// costs only what is new. Invariants: one replay of a home at a time. If anything is wrong from the
-// first entry on, the home is refused until this node is started again. Memory has only open
-// records of the homes' ledgers, and is bounded.
+// Replays the ledgers of homes that pay from allocations, to check that they cover a credit hold.
+// Each ledger is read from the home's daemon and checked by the ledger rules. The result is cached,
+// so the next hold reads only new entries.
+//
+// Invariants: at most one replay per home runs at a time. If a replay from the first entry fails,
+// the home is rejected until this daemon restarts. Only open records are in memory, and their
+// number is bounded.
 
 import { fromHex, sameBytes } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
@@ -20,7 +22,10 @@ export interface Replayed {
 }
 
 export interface PayerReplays {
-  /** Up to a head that was proven to the caller. Throws when the home's log cannot be read now. */
+  /**
+   * Replays up to a head that the caller has verified. Throws if the home's ledger is currently
+   * unreadable.
+   */
   upTo(home: SiteName, head: PayerHead, signal: AbortSignal): Promise<Replayed>
 }
 
@@ -35,7 +40,7 @@ export interface PayerHead {
 }
 
 export interface PayerBounds {
-  /** Records of one home's ledger in memory, and of all together. */
+  /** Maximum number of records in memory for one home. `allRecordsMax` limits the total. */
   readonly recordsMax: number
   readonly allRecordsMax: number
 }
@@ -43,19 +48,19 @@ export interface PayerBounds {
 export const payerBounds: PayerBounds = { recordsMax: 500_000, allRecordsMax: 1_000_000 }
 
 const bundleBytesMax = tileWidth * (2 + limits.statementBytes)
-/** How many homes are kept. The one that was not asked for longest is dropped first. */
+/** Maximum number of cached homes. The least recently used one is evicted first. */
 const homesMax = 64
 
-interface Kept {
+interface CachedReplay {
   readonly replay: Replay
-  /** The tables of its ledger. */
+  /** The tables of the replayed ledger. */
   readonly tables: readonly { readonly size: number }[]
-  /** Roots at sizes that were asked for, newest last. */
+  /** Root hashes at previously requested sizes, newest last. */
   roots: readonly { readonly size: number; readonly root: Uint8Array }[]
   fault: string
 }
 
-function fresh(home: SiteName): Kept {
+function fresh(home: SiteName): CachedReplay {
   const tables: Map<string, unknown>[] = []
   const recordsOf = (): Map<string, unknown> => {
     const table = new Map<string, unknown>()
@@ -65,7 +70,7 @@ function fresh(home: SiteName): Kept {
   return { replay: openReplay(home, checkNow, { recordsOf }), tables, roots: [], fault: '' }
 }
 
-function recordsIn({ tables }: Kept): number {
+function recordsIn({ tables }: CachedReplay): number {
   return tables.reduce((sum, { size }) => sum + size, 0)
 }
 
@@ -73,28 +78,29 @@ export function openPayerReplays(
   network: Pick<Network, 'fetch'>,
   bounds: PayerBounds = payerBounds,
 ): PayerReplays {
-  const kept = new Map<SiteName, Kept>()
+  const cache = new Map<SiteName, CachedReplay>()
   const tails = new Map<SiteName, Promise<unknown>>()
-  const keep = (home: SiteName, one: Kept): Kept => {
-    kept.delete(home)
-    kept.set(home, one)
-    let all = [...kept.values()].reduce((sum, each) => sum + recordsIn(each), 0)
-    for (const [oldest, each] of kept) {
-      if (oldest === home || (kept.size <= homesMax && all <= bounds.allRecordsMax)) break
-      kept.delete(oldest)
+  const store = (home: SiteName, one: CachedReplay): CachedReplay => {
+    cache.delete(home)
+    cache.set(home, one)
+    let all = [...cache.values()].reduce((sum, each) => sum + recordsIn(each), 0)
+    for (const [oldest, each] of cache) {
+      if (oldest === home || (cache.size <= homesMax && all <= bounds.allRecordsMax)) break
+      cache.delete(oldest)
       all -= recordsIn(each)
     }
     return one
   }
-  const replay = async (asked: Asked): Promise<Replayed> => {
-    const { home } = asked
-    const before = kept.get(home)
-    const known = keep(home, before ?? fresh(home))
+  const replay = async (request: ReplayRequest): Promise<Replayed> => {
+    const { home } = request
+    const before = cache.get(home)
+    const known = store(home, before ?? fresh(home))
     const isContinued = known.replay.head().size > 0 && known.fault === ''
-    const found = await replayed(network, known, asked)
+    const found = await replayed(network, known, request)
     if (!isContinued || found.holds || !found.isOther) return found
-    // Our replay may have entries that the home lost in a restore, so it begins from the start.
-    return replayed(network, keep(home, fresh(home)), asked)
+    // The cached replay may contain entries that the home lost in a restore, so it starts again
+    // from the first entry.
+    return replayed(network, store(home, fresh(home)), request)
   }
   return {
     upTo(home, head, signal) {
@@ -109,20 +115,20 @@ export function openPayerReplays(
   }
 }
 
-interface Asked {
+interface ReplayRequest {
   readonly home: SiteName
   readonly head: PayerHead
   readonly signal: AbortSignal
   readonly recordsMax: number
 }
 
-/** `isOther`: the log that was replayed before may be another than this one. */
+/** `isOther` means that the previously replayed log may differ from the current one. */
 type Found = Replayed & { readonly isOther: boolean }
 
 async function replayed(
   network: Pick<Network, 'fetch'>,
-  known: Kept,
-  { home, head, signal, recordsMax }: Asked,
+  known: CachedReplay,
+  { home, head, signal, recordsMax }: ReplayRequest,
 ): Promise<Found> {
   const { replay } = known
   const log = remoteLog(network, home, { signal })
@@ -136,9 +142,9 @@ async function replayed(
     if (!bundle?.ok) {
       const pruned = bytes ? undefined : await log.read('pruned', 32)
       const detail = pruned
-        ? `${home} has dropped its entries below ${Buffer.from(pruned).toString().trim()}: what ` +
-          'its allocations were spent on cannot be replayed any more'
-        : `${home} does not give ${path} of its log`
+        ? `${home} has pruned its entries below ${Buffer.from(pruned).toString().trim()}: the ` +
+          'spending of its allocations can no longer be replayed'
+        : `${home} does not serve ${path} of its ledger`
       return refused(detail)
     }
     for (const entry of bundle.value.slice(from - index * tileWidth)) {
@@ -146,23 +152,26 @@ async function replayed(
       if (fault && known.fault === '') known.fault = `entry ${fault.index}: ${fault.detail}`
     }
     if (recordsIn(known) > recordsMax && known.fault === '') {
-      known.fault = `its open books have more than ${recordsMax} records`
+      known.fault = `it has more than ${recordsMax} open records`
     }
   }
   const { fault } = known
-  if (fault !== '') return { ...refused(`the log of ${home}, ${fault}`), isOther: true }
+  if (fault !== '') return { ...refused(`the ledger of ${home}, ${fault}`), isOther: true }
   const { size, root } = replay.head()
   if (size === head.size) known.roots = [...known.roots, { size, root }].slice(-homesMax)
   const reached = known.roots.find((one) => one.size === head.size)
   const expected = fromHex(head.root)
   if (!reached || !expected || !sameBytes(reached.root, expected)) {
-    return { ...refused(`the log of ${home} is not the one that was cosigned`), isOther: true }
+    return {
+      ...refused(`the ledger of ${home} does not match the cosigned checkpoint`),
+      isOther: true,
+    }
   }
   const summary = head.epoch > 1 ? replay.summary() : undefined
   const open = summary && unclosed(summary, { epoch: head.epoch, sites: head.closedBy })
   return open === undefined
     ? { holds: true, detail: '', isOther: false }
-    : refused(`${home} has begun anew, and ${open} has not closed what was before`)
+    : refused(`${home} has started a new epoch, and ${open} has not closed the previous one`)
 }
 
 function refused(detail: string): Found {

@@ -1,4 +1,5 @@
-// Reads the statements that another site has lost from our log, and sends them.
+// Reads the statements that another site has lost from the local ledger, and builds the message
+// that returns them.
 
 import type { Tables } from '../../protocol/base/tables.ts'
 import { historyFor, type Reading } from '../../protocol/machine/ledger/history.ts'
@@ -10,9 +11,9 @@ import type { Store } from '../store/level.ts'
 export async function historyMessage(
   store: Pick<Store, 'get'>,
   tables: Tables,
-  asked: Extract<Effect, { kind: 'tellHistory' }>,
+  request: Extract<Effect, { kind: 'tellHistory' }>,
 ): Promise<MessageOf<'history'>> {
-  return read(historyFor(viewOf(tables), asked), store)
+  return read(historyFor(viewOf(tables), request), store)
 }
 
 async function read<T>(reading: Reading<T>, store: Pick<Store, 'get'>): Promise<T> {

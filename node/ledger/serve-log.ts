@@ -1,9 +1,9 @@
-// Serves this site's log over HTTP, read-only: a C2SP tlog-tiles log under the root path
-// (`/checkpoint`, `/tile/…`, `/tile/entries/…`), and nothing else.
+// Serves this site's Merkle log over HTTP, read-only, as a C2SP tlog-tiles log at the root path
+// (`/checkpoint`, `/tile/…`, `/tile/entries/…`).
 //
-// Invariants: only GET and HEAD, without a body; connections, headers, the time of a request and
-// what is read at once are bounded; what a tile says never changes, so it may be kept for ever, a
-// head may not be kept at all; after `stop` nothing is open.
+// Invariants: only GET and HEAD without a body are accepted. Connections, header size, request
+// duration and concurrent reads are bounded. Tiles are immutable and may be cached indefinitely; a
+// checkpoint must be revalidated. After `stop`, no connection is open.
 
 import { once } from 'node:events'
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
@@ -20,11 +20,13 @@ import type { LiveLog, LogFile } from './live-log.ts'
 
 export interface LogServerBounds {
   readonly connectionsMax: number
-  /** Requests whose file is being read or sent. Further ones are told to come again. */
+  /**
+   * Maximum number of requests whose file is being read or sent. Further requests get status 503.
+   */
   readonly inWorkMax: number
   readonly headerBytes: number
   readonly headersMs: number
-  /** From the first byte of a request to the last of its answer. */
+  /** Timeout from the first byte of a request to the last byte of its response. */
   readonly answerMs: number
   readonly idleMs: number
   readonly checkMs: number
@@ -43,7 +45,7 @@ export const logServerBounds: LogServerBounds = {
 }
 
 export interface LogServerOptions {
-  /** Port 0 takes a free one. */
+  /** Port 0 selects a free port. */
   readonly listen: { readonly host: string; readonly port: number }
   readonly log: Pick<LiveLog, 'file'>
   readonly logger: Logger
@@ -66,15 +68,15 @@ interface Shared {
   inWork: number
 }
 
-interface Answer {
+interface Reply {
   readonly status: number
   readonly headers: Readonly<Record<string, string>>
   readonly body: Uint8Array
 }
 
 const zipped = promisify(gzip)
-const forEver = 'public, max-age=31536000, immutable'
-/** The longest that a tile can have, with room. */
+const cacheForever = 'public, max-age=31536000, immutable'
+/** Maximum length of a tile path, with a margin. */
 const pathMax = 64
 const textType = 'text/plain; charset=utf-8'
 
@@ -92,7 +94,7 @@ export async function startLogServer(options: LogServerOptions): Promise<LogServ
   })
   server.maxConnections = bounds.connectionsMax
   server.on('drop', () => shared.counters.add('log_http_dropped'))
-  // node:http answers what it cannot read with 400, 408 or 431 and closes.
+  // node:http rejects unparsable requests with 400, 408 or 431 and closes the connection.
   server.on('request', (request, response) => void serveOne(shared, request, response))
   server.on('checkContinue', (request, response) => void serveOne(shared, request, response))
   server.on('checkExpectation', (request, response) => void serveOne(shared, request, response))
@@ -102,12 +104,12 @@ export async function startLogServer(options: LogServerOptions): Promise<LogServ
   } catch (cause) {
     throw new Problem(
       'system',
-      `cannot serve the ledger on ${listen.host} port ${listen.port}: ` +
-        `${messageOf(cause)}; choose another address for ledger.listen, or leave it out`,
+      `cannot serve the ledger on ${listen.host} port ${listen.port}: ${messageOf(cause)}; set ` +
+        'ledger.listen to another address, or remove it',
       cause,
     )
   }
-  server.on('error', (error) => logger.error('the ledger cannot be served', { error }))
+  server.on('error', (error) => logger.error('cannot serve the ledger', { error }))
   let stopped: Promise<void> | undefined
   return {
     port: (server.address() as AddressInfo).port,
@@ -124,24 +126,25 @@ async function serveOne(
   shared.counters.add('log_http_requests')
   request.on('error', () => {})
   response.on('error', () => {})
-  // A client that reads slowly is cut off, too.
-  const late = clock.after(shared.bounds.answerMs, () => response.destroy())
-  response.on('close', () => late.stop())
+  // The timeout also disconnects a client that reads slowly.
+  const timeout = clock.after(shared.bounds.answerMs, () => response.destroy())
+  response.on('close', () => timeout.stop())
   const refusal = refusalOf(shared, request)
   if (refusal) {
     send(shared, request, response, refusal)
     return
   }
   shared.inWork += 1
-  // A request counts until its file was read and its answer was sent, or its client has gone.
+  // A request is active until its file has been read and either its response was sent or the client
+  // disconnected.
   const closed = new Promise<void>((resolve) => response.once('close', resolve))
-  send(shared, request, response, await answerTo(shared, request))
+  send(shared, request, response, await replyTo(shared, request))
   await closed
   shared.inWork -= 1
 }
 
-/** Refuses a bad request before anything is read for it. */
-function refusalOf(shared: Shared, request: IncomingMessage): Answer | undefined {
+/** Rejects an invalid request before any file is read. */
+function refusalOf(shared: Shared, request: IncomingMessage): Reply | undefined {
   const { method, headers } = request
   if (method !== 'GET' && method !== 'HEAD') {
     return plain(405, 'expected GET or HEAD', { allow: 'GET, HEAD', connection: 'close' })
@@ -151,42 +154,42 @@ function refusalOf(shared: Shared, request: IncomingMessage): Answer | undefined
     return plain(413, 'expected no body', { connection: 'close' })
   }
   if (shared.inWork < shared.bounds.inWorkMax) return undefined
-  return plain(503, 'too many requests at once; come again', { 'retry-after': '1' })
+  return plain(503, 'too many concurrent requests; try again', { 'retry-after': '1' })
 }
 
-async function answerTo(shared: Shared, request: IncomingMessage): Promise<Answer> {
+async function replyTo(shared: Shared, request: IncomingMessage): Promise<Reply> {
   const url = request.url ?? ''
   try {
     const file =
       url.startsWith('/') && url.length <= pathMax ? await shared.log.file(url.slice(1)) : undefined
-    return file ? await answerWith(file, request) : plain(404, 'there is no such file')
+    return file ? await replyWith(file, request) : plain(404, 'file not found')
   } catch (error) {
     if (error instanceof StoreError && error.code === 'QUARANTINE') {
-      return plain(503, 'this log signs no checkpoint at present', { 'retry-after': '60' })
+      return plain(503, 'no checkpoint is available at present', { 'retry-after': '60' })
     }
     if (error instanceof StoreError && error.code === 'EARLY') {
       return plain(503, error.message, { 'retry-after': '10' })
     }
-    shared.logger.error('a file of the ledger could not be served', { path: url, error })
-    return plain(500, 'something failed inside the node; its log says what')
+    shared.logger.error('cannot serve a ledger file', { path: url, error })
+    return plain(500, "internal error; see the daemon's log")
   }
 }
 
-async function answerWith({ kind, bytes }: LogFile, request: IncomingMessage): Promise<Answer> {
+async function replyWith({ kind, bytes }: LogFile, request: IncomingMessage): Promise<Reply> {
   if (kind === 'checkpoint' || kind === 'text') {
     const headers = { 'content-type': textType, 'cache-control': 'no-cache' }
     return { status: 200, headers, body: bytes }
   }
-  const type = { 'content-type': 'application/octet-stream', 'cache-control': forEver }
+  const type = { 'content-type': 'application/octet-stream', 'cache-control': cacheForever }
   if (kind === 'tile') return { status: 200, headers: type, body: bytes }
   const headers = { ...type, vary: 'accept-encoding' }
-  if (!takesGzip(request.headers['accept-encoding'])) return { status: 200, headers, body: bytes }
+  if (!acceptsGzip(request.headers['accept-encoding'])) return { status: 200, headers, body: bytes }
   const body = await zipped(bytes)
   return { status: 200, headers: { ...headers, 'content-encoding': 'gzip' }, body }
 }
 
-/** Whether `gzip` is named and not given the weight 0 (RFC 9110, section 12.5.3). */
-function takesGzip(accepted: string | string[] | undefined): boolean {
+/** Returns whether `gzip` is listed with a nonzero weight (RFC 9110, section 12.5.3). */
+function acceptsGzip(accepted: string | string[] | undefined): boolean {
   return String(accepted ?? '')
     .toLowerCase()
     .split(',')
@@ -200,7 +203,7 @@ function plain(
   status: number,
   text: string,
   headers: Readonly<Record<string, string>> = {},
-): Answer {
+): Reply {
   const base = { 'content-type': textType, 'cache-control': 'no-store' }
   return { status, headers: { ...base, ...headers }, body: Buffer.from(`${text}\n`) }
 }
@@ -209,9 +212,9 @@ function send(
   shared: Shared,
   request: IncomingMessage,
   response: ServerResponse,
-  answer: Answer,
+  reply: Reply,
 ): void {
-  const { status, headers, body } = answer
+  const { status, headers, body } = reply
   shared.counters.add(`log_http_${status}`)
   if (response.destroyed) return
   response.writeHead(status, {

@@ -1,13 +1,13 @@
-// Answers a witness with our newest head, signed after the mark was raised, and with proofs that it
-// continues the heads that the witness holds.
+// Builds the response to a witness: the newest checkpoint, signed after the mark was raised, with
+// consistency proofs from the checkpoints that the witness has stored.
 
 import { toHex } from '../../protocol/base/crypto.ts'
 import type { MessageOf } from '../../protocol/machine/model/messages.ts'
 import type { LiveLog, SignedHead } from './live-log.ts'
 
 /**
- * Of `signed`, or of the newest head. Throws what the log throws; sizes are at most that of the
- * newest head, 0 for none.
+ * Builds the message for `signed`, or for the newest head. The sizes in `held` must not exceed that
+ * of the newest head; 0 means none. Propagates errors from `log`.
  */
 export async function headMessage(
   log: LiveLog,
@@ -28,7 +28,10 @@ export async function headMessage(
   }
 }
 
-/** The size of a head that we signed and whose root our tree does not have; undefined if none. */
+/**
+ * Returns the size of a head that this site signed but whose root is not in its tree; undefined if
+ * there is none.
+ */
 export async function deniedHead(
   log: Pick<LiveLog, 'rootAt'>,
   roots: readonly { readonly size: number; readonly root: string }[],

@@ -1,8 +1,8 @@
-// Hands usage records to whoever keeps accounts: files in the directory usage/, one for each final
-// usage, which the reader deletes.
+// Exports usage records for external accounting systems: one file per final usage in the directory
+// usage/, which the consumer deletes.
 //
-// Invariant: a record appears once, whatever crashes. It is written under a hidden name first. Only
-// when the database has forgotten the notice is it given its name, and that cannot happen twice.
+// Invariant: each record appears exactly once, even after a crash. It is first written under a
+// hidden name and renamed only after the notice was deleted from the database, which happens once.
 
 import { mkdir, open, readdir, rename } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -10,37 +10,40 @@ import { usageRecords } from '../../protocol/accounting/usage-records.ts'
 import type { UsageNotice } from '../../protocol/machine/model/notice-records.ts'
 
 export const usageDirectory = 'usage'
-/** Further records wait in the database until some were read. */
+/** Maximum number of files. Further records stay in the database until some are consumed. */
 export const usageFilesMax = 10_000
 const hidden = /^\.([0-9a-f]{64})\.(xml|apel)$/
 
 export interface UsageFiles {
-  /** Writes records to the disk; fewer or none while too many wait to be read. */
+  /** Writes records durably under hidden names, up to the file limit, and returns those written. */
   write(host: string, notices: readonly UsageNotice[]): Promise<readonly UsageNotice[]>
-  /** Gives written records their names, but those that `waits` says the database still has. */
+  /**
+   * Renames written records to their final names, except those that `waits` reports as still in the
+   * database.
+   */
   publish(waits: (usage: string) => boolean): Promise<void>
 }
 
 export function openUsageFiles(directory: string): UsageFiles {
-  const folder = join(directory, usageDirectory)
-  const names = (): Promise<string[]> => readdir(folder).catch(() => [])
+  const usagePath = join(directory, usageDirectory)
+  const names = (): Promise<string[]> => readdir(usagePath).catch(() => [])
   return {
     async write(host, notices) {
       const written = notices.slice(0, Math.max(0, usageFilesMax - (await names()).length))
       if (written.length === 0) return written
-      await mkdir(folder, { recursive: true, mode: 0o750 })
+      await mkdir(usagePath, { recursive: true, mode: 0o750 })
       for (const { usage, epochMs, format, ...facts } of written) {
         const text = usageRecords([{ host, usage, claimedEpochMs: epochMs, ...facts }], format)
-        await synced(join(folder, `.${usage}.${format ?? 'xml'}`), 'w', text)
+        await synced(join(usagePath, `.${usage}.${format ?? 'xml'}`), 'w', text)
       }
-      await synced(folder, 'r')
+      await synced(usagePath, 'r')
       return written
     },
     async publish(waits) {
       for (const name of await names()) {
         const usage = hidden.exec(name)?.[1]
         if (usage === undefined || waits(usage)) continue
-        await rename(join(folder, name), join(folder, name.slice(1)))
+        await rename(join(usagePath, name), join(usagePath, name.slice(1)))
       }
     },
   }
