@@ -1,9 +1,10 @@
-// The node's main loop: takes events, runs steps of the core, writes their records in one synced
-// batch, and then carries out their effects. The simulator runs the same loop with other ports.
+// The daemon's main loop: takes events, runs steps of the state machine, commits their writes in
+// one synced batch, and then performs their effects. The simulator runs the same loop with other
+// ports.
 //
-// Invariants: no effect is performed before the writes of its step (and of all steps before it) are
-// durable; steps that arrive while a batch is being written share the next one (group commit);
-// after a failed commit nothing is performed any more, because memory is ahead of the disk.
+// Invariants: no effect is performed before the writes of its step and of all earlier steps are
+// durable. Events that arrive during a commit share the next one (group commit). After a failed
+// commit no effect is performed, because memory is ahead of the disk.
 
 import { applyWrites, type Tables, type Write } from '../../protocol/base/tables.ts'
 import type { Effect } from '../../protocol/machine/model/effects.ts'
@@ -11,43 +12,47 @@ import type { Event } from '../../protocol/machine/model/events.ts'
 import { coldTables, volatileTables, type Self } from '../../protocol/machine/model/tables.ts'
 import { step, wakeAt, type Stepped } from '../../protocol/machine/step.ts'
 
-/** Everything that the loop needs from outside. */
+/** The loop's interface to the clock, the database and I/O. */
 export interface LoopPorts {
-  /** Epoch milliseconds. */
+  /** Returns the time in epoch milliseconds. */
   now(): number
-  /** Calls `fn` once after this time. Returns a function that cancels it. */
+  /** Calls `fn` once after a delay. Returns a function that cancels the call. */
   after(milliseconds: number, fn: () => void): () => void
   /**
-   * Writes one atomic, synced batch, then calls `done`; with an error if it may not be durable.
+   * Writes one atomic, synced batch, then calls `done`, with an error if the batch may not be
+   * durable.
    */
   commit(writes: readonly Write[], done: (failure?: Error) => void): void
-  /** Called for each step before its writes are applied to the tables, for an index over them. */
+  /**
+   * Called before each step's writes are applied to the tables, so that an index can be updated.
+   */
   writing?(writes: readonly Write[]): void
-  /** Starts an effect; its result comes back as an event. Never throws. */
+  /** Starts an effect, whose result arrives as an event. Never throws. */
   perform(effect: Effect): void
-  /** A commit or a step failed: the node must stop, and recover from the disk. */
+  /** Reports a failed commit or step. The daemon must stop and recover from disk. */
   failed(failure: Error): void
   /**
-   * A step broke because of our own bug. It has changed nothing, and a peer's message is dropped.
+   * Reports a step that threw because of a bug. The step changed nothing, and a peer's message is
+   * dropped.
    */
   broken(kind: string, failure: Error): void
 }
 
-/** An event from outside. The loop adds the time. */
+/** An external event. The loop adds the timestamp. */
 export type LoopEvent = Event extends infer E ? (E extends Event ? Omit<E, 'at'> : never) : never
 
 export interface Loop {
   push(loopEvent: LoopEvent): void
-  /** Sets a changed config, which counts from the next step on. */
+  /** Sets a new configuration, which takes effect from the next step. */
   configure(next: Self): void
-  /** For readers; never written from outside. */
+  /** Read-only outside the loop. */
   readonly tables: Tables
   /** True when nothing is queued or being written. */
   idle(): boolean
   stop(): void
 }
 
-/** Events with content of other sites. */
+/** Events that carry data from other sites. */
 const fromPeers: ReadonlySet<LoopEvent['kind']> = new Set([
   'messageReceived',
   'offerHeard',
@@ -56,10 +61,10 @@ const fromPeers: ReadonlySet<LoopEvent['kind']> = new Set([
 ])
 
 /**
- * Events that hundreds of tasks cause at the same time. Those in a row are one step, so that one
- * report or answer covers them.
+ * Events that hundreds of tasks cause simultaneously. Consecutive ones form one step, so that one
+ * report or response covers them.
  */
-const inSwarms: ReadonlySet<LoopEvent['kind']> = new Set([
+const batchedKinds: ReadonlySet<LoopEvent['kind']> = new Set([
   'tasksObserved',
   'taskCollected',
   'taskCollectFailed',
@@ -71,13 +76,14 @@ const inSwarms: ReadonlySet<LoopEvent['kind']> = new Set([
 const batchEventsMax = 1_000
 const wakeMsMax = 60_000
 
-type Together = [LoopEvent, ...LoopEvent[]]
+type EventGroup = [LoopEvent, ...LoopEvent[]]
 
-function togetherIn(events: readonly LoopEvent[]): Together[] {
-  const all: Together[] = []
+function groupEvents(events: readonly LoopEvent[]): EventGroup[] {
+  const all: EventGroup[] = []
   for (const loopEvent of events) {
     const last = all.at(-1)
-    if (last && inSwarms.has(last[0].kind) && inSwarms.has(loopEvent.kind)) last.push(loopEvent)
+    if (last && batchedKinds.has(last[0].kind) && batchedKinds.has(loopEvent.kind))
+      last.push(loopEvent)
     else all.push([loopEvent])
   }
   return all
@@ -91,17 +97,20 @@ export function createLoop(first: Self, tables: Tables, ports: LoopPorts): Loop 
   let stopped = false
   let last = 0
   let setBackMs = 0
-  let callOff: (() => void) | undefined
+  let cancelWake: (() => void) | undefined
 
-  /** Grows with the clock, also after it was set back, so that deadlines still come. */
+  /**
+   * Returns a time that keeps advancing even if the clock is set back, so that deadlines still
+   * expire.
+   */
   const at = (): number => {
     const now = ports.now()
     if (now + setBackMs < last) setBackMs = last - now
     return (last = now + setBackMs)
   }
 
-  /** Runs a step. One that breaks because of a peer's message returns undefined. */
-  const stepped = ([first, ...more]: Together): Stepped | undefined => {
+  /** Runs a step. Returns undefined if it throws while handling a peer's message. */
+  const runStep = ([first, ...more]: EventGroup): Stepped | undefined => {
     const now = at()
     const event = (loopEvent: LoopEvent): Event => ({ ...loopEvent, at: now }) as Event
     try {
@@ -120,8 +129,8 @@ export function createLoop(first: Self, tables: Tables, ports: LoopPorts): Loop 
     const writes = new Map<string, Write>()
     const effects: Effect[] = []
     try {
-      for (const together of togetherIn(events)) {
-        const done = stepped(together)
+      for (const group of groupEvents(events)) {
+        const done = runStep(group)
         if (!done) continue
         ports.writing?.(done.writes)
         applyWrites(tables, done.writes, coldTables)
@@ -131,7 +140,7 @@ export function createLoop(first: Self, tables: Tables, ports: LoopPorts): Loop 
         effects.push(...done.effects)
       }
     } catch (error) {
-      // No message of this batch has left, and nothing of it is on the disk.
+      // Nothing from this batch has been sent or written to disk.
       stopped = true
       return ports.failed(error as Error)
     }
@@ -148,7 +157,8 @@ export function createLoop(first: Self, tables: Tables, ports: LoopPorts): Loop 
   }
 
   const performAll = (effects: readonly Effect[]): void => {
-    // An event that an effect pushes at once waits until the other effects are done.
+    // An event that an effect pushes synchronously is queued until the other effects have been
+    // performed.
     performing = true
     for (const effect of effects) {
       if (stopped) break
@@ -162,13 +172,13 @@ export function createLoop(first: Self, tables: Tables, ports: LoopPorts): Loop 
   }
 
   const wait = (): void => {
-    callOff?.()
-    callOff = undefined
+    cancelWake?.()
+    cancelWake = undefined
     const next = stopped ? undefined : wakeAt(tables)
     if (next === undefined) return
     const delay = Math.min(wakeMsMax, Math.max(0, next - at()))
-    callOff = ports.after(delay, () => {
-      callOff = undefined
+    cancelWake = ports.after(delay, () => {
+      cancelWake = undefined
       push({ kind: 'woken' })
     })
   }
@@ -190,7 +200,7 @@ export function createLoop(first: Self, tables: Tables, ports: LoopPorts): Loop 
     stop() {
       stopped = true
       queue = []
-      callOff?.()
+      cancelWake?.()
     },
   }
 }

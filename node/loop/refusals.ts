@@ -1,4 +1,4 @@
-// Words the refusals of the core and of the chunk store as those of the local API.
+// Maps refusals from the state machine and the chunk store to errors of the local API.
 
 import type { Answer } from '../../protocol/machine/model/effects.ts'
 import type { RequestRefusal } from '../../protocol/rules/jobs/request.ts'
@@ -32,13 +32,14 @@ export const requestReasons: Readonly<Record<RequestRefusal['reason'], ApiReason
   not_here: 'malformed',
 }
 
-/** An answer of the core that is not the one that was expected. */
-export function refusalOf(answer: Answer): ApiRefused {
-  if (answer.kind === 'refused') return refused(reasons[answer.code] ?? 'conflict', answer.detail)
-  return refused('internal', 'the node gave an answer that does not fit')
+/** Converts an unexpected response of the state machine to an API error. */
+export function refusalOf(response: Answer): ApiRefused {
+  if (response.kind === 'refused')
+    return refused(reasons[response.code] ?? 'conflict', response.detail)
+  return refused('internal', 'unexpected response from the state machine')
 }
 
-/** @throws what is no refusal */
+/** Converts a chunk store error to an API error. Rethrows any other error. */
 export function stagingRefusal(error: unknown): ApiRefused {
   const code = codeOf(error)
   if (code === 'SPOOL_FULL') return refused('spool_full', messageOf(error))

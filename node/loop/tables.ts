@@ -1,4 +1,5 @@
-// Typed, read-only access to the loop's tables, for views and doors. Only the core writes them.
+// Typed, read-only access to the loop's tables, for views and request handlers. Only the state
+// machine writes them.
 
 import { compareBytes } from '../../protocol/base/ids.ts'
 import { draft, type Tables, type View } from '../../protocol/base/tables.ts'
@@ -14,13 +15,13 @@ export function get<K extends TableName>(
   return tables.get(table)?.get(key) as CoreTables[K] | undefined
 }
 
-/** Records in byte order of their keys. */
+/** Returns the records of a table in byte order of their keys. */
 export function sorted<K extends TableName>(tables: Tables, table: K): [string, CoreTables[K]][] {
   const records = (tables.get(table) ?? new Map<string, unknown>()) as Map<string, CoreTables[K]>
   return [...records].sort(([a], [b]) => compareBytes(a, b))
 }
 
-/** For rules that take a view. Anything that they write is dropped. */
+/** Returns a view for protocol rules. Anything that they write to it is discarded. */
 export function viewOf(tables: Tables): View<CoreTables> {
   return draft<CoreTables>(tables)
 }

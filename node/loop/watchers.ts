@@ -1,5 +1,5 @@
-// Connects callers of the API with the core: a request with its answer, and a job with those who
-// watch it. Both are told by effects, so the change is durable by then.
+// Connects API callers to the state machine: matches responses to requests, and notifies the
+// watchers of a job. Both happen through effects, so the change is already durable.
 
 import type { JobId } from '../../protocol/base/ids.ts'
 import type { Answer } from '../../protocol/machine/model/effects.ts'
@@ -7,64 +7,72 @@ import type { JobEvent } from '../http/api/jobs.ts'
 import { clock } from '../system/clock.ts'
 
 export interface Watchers {
-  /** Names a request, and resolves with its answer. */
+  /** Assigns a request ID, passes it to `push`, and resolves with the response. */
   ask(push: (request: string) => void): Promise<Answer>
-  /** For public statements: asks again while the node has only just started [DELIVER-8]. */
+  /**
+   * Sends a request that issues a public statement, and retries while the daemon has only just
+   * started [DELIVER-8].
+   */
   askToIssue(push: (request: string) => void): Promise<Answer>
-  answered(request: string, answer: Answer): void
+  answered(request: string, response: Answer): void
   changed(job: JobId): void
-  /** An event that is not a change of the records, such as a transfer's progress. */
+  /** Publishes an event that changes no record, such as transfer progress. */
   happened(job: JobId, event: JobEvent): void
-  /** Calls `wake` at each change. Returns a function that stops it. */
+  /** Calls `wake` on each change. Returns a function that unsubscribes. */
   watch(job: JobId, wake: (event?: JobEvent) => void): () => void
-  /** How many changes of jobs there were since the start. */
+  /** Returns the number of job changes since the daemon started. */
   changes(): number
-  /** Which jobs changed after so many changes; undefined: more than are kept. */
+  /**
+   * Returns the jobs that changed after the given change count; undefined if the history does not
+   * reach back that far.
+   */
   changedSince(changes: number): readonly JobId[] | undefined
-  /** Resolves at the next change of any job, or when the signal fires. */
+  /** Resolves on the next change of any job, or when the signal is aborted. */
   nextChange(signal: AbortSignal): Promise<void>
 }
 
-/** The time that DELIVER-8 asks for, and some more to reach a peer. */
+/** The delay that DELIVER-8 requires, plus time to reach a peer. */
 const earlyMsMax = 30_000
-const askAgainMs = 500
-/** Jobs that changed last. */
+const retryMs = 500
+/** Number of recently changed jobs that are remembered. */
 const latestMax = 256
 
 export function openWatchers(): Watchers {
-  const asked = new Map<string, (answer: Answer) => void>()
+  const pending = new Map<string, (response: Answer) => void>()
   const watching = new Map<JobId, Set<(event?: JobEvent) => void>>()
   const waiting = new Set<() => void>()
   let next = 1
   let changes = 0
-  /** The number of each one's last change, in order. */
+  /** The number of each job's last change, in ascending order. */
   const latest = new Map<JobId, number>()
-  let forgotten = 0
+  let evictedUpTo = 0
   const ask: Watchers['ask'] = (push) => {
     const request = `r${next++}`
     return new Promise<Answer>((resolve) => {
-      asked.set(request, resolve)
+      pending.set(request, resolve)
       push(request)
     })
   }
   return {
     ask,
     async askToIssue(push) {
-      const beganMs = clock.monotonicMs()
+      const startedMs = clock.monotonicMs()
       for (;;) {
-        const answer = await ask(push)
-        const isEarly = answer.kind === 'refused' && answer.code === 'not_heard'
-        if (!isEarly || clock.monotonicMs() - beganMs > earlyMsMax) return answer
-        await clock.sleep(askAgainMs)
+        const response = await ask(push)
+        const isEarly = response.kind === 'refused' && response.code === 'not_heard'
+        if (!isEarly || clock.monotonicMs() - startedMs > earlyMsMax) return response
+        await clock.sleep(retryMs)
       }
     },
-    answered(request, answer) {
-      asked.get(request)?.(answer)
-      asked.delete(request)
+    answered(request, response) {
+      pending.get(request)?.(response)
+      pending.delete(request)
     },
     changes: () => changes,
     changedSince: (since) =>
-      since < forgotten ? undefined : [...latest].flatMap(([job, at]) => (at > since ? [job] : [])),
+      since < evictedUpTo
+        ? undefined
+        : [...latest].flatMap(([job, at]) => (at > since ? [job] : [])),
     nextChange: (signal) =>
       new Promise((resolve) => {
         const done = (): void => {
@@ -83,7 +91,7 @@ export function openWatchers(): Watchers {
       if (latest.size > latestMax) {
         const [oldest, at] = latest.entries().next().value!
         latest.delete(oldest)
-        forgotten = at
+        evictedUpTo = at
       }
       for (const done of waiting) done()
       for (const wake of watching.get(job) ?? []) wake()
