@@ -1,4 +1,4 @@
-// The one door to time. Everything that waits, waits here, where a test can see what it waits for.
+// The only interface to time. All timers go through it, so that tests can observe them.
 
 import { setTimeout as delay } from 'node:timers/promises'
 
@@ -7,17 +7,17 @@ export interface Timer {
 }
 
 export const clock = {
-  /** Milliseconds since 1970, as the machine believes; may jump. */
+  /** Returns the wall-clock time in epoch milliseconds, which may jump. */
   now(): number {
     return Date.now()
   },
 
-  /** Milliseconds that only ever grow; for durations, meaningless across processes. */
+  /** Returns monotonic milliseconds, for durations within one process. */
   monotonicMs(): number {
     return performance.now()
   },
 
-  /** Resolves after `milliseconds`; rejects with the signal's reason as soon as it fires. */
+  /** Resolves after `milliseconds`, or rejects with the signal's reason when it is aborted. */
   async sleep(milliseconds: number, signal?: AbortSignal): Promise<void> {
     signal?.throwIfAborted()
     try {
@@ -27,7 +27,10 @@ export const clock = {
     }
   },
 
-  /** A signal that fires with a TimeoutError after `milliseconds`; it keeps no process alive. */
+  /**
+   * Returns a signal that aborts with a TimeoutError after `milliseconds`. It does not keep the
+   * process alive.
+   */
   deadline(milliseconds: number): AbortSignal {
     return AbortSignal.timeout(milliseconds)
   },

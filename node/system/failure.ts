@@ -1,4 +1,4 @@
-// Errors with a code, which callers can tell apart, and how any error is read.
+// Error classes with a code that callers can distinguish, and helpers that read any error.
 
 export class Failure<Code extends string = string> extends Error {
   override readonly name: string = 'Failure'
@@ -11,29 +11,29 @@ export class Failure<Code extends string = string> extends Error {
 }
 
 export type ProblemCode =
-  | 'config' // the config file is wrong
-  | 'key' // a key file is missing, unsafe or not a key
-  | 'locked' // another process runs on this data directory
-  | 'exists' // what was to be made is there already
-  | 'socket' // the API's socket cannot be made
-  | 'token' // a token to join is malformed, expired or for somebody else
-  | 'refused' // the other site said no
-  | 'unreachable' // the other site gave no answer
-  | 'untrue' // the other site's answer does not verify
-  | 'prune' // entries of the ledger must stay
-  | 'account' // a local account is not there, or cannot be used
-  | 'scheduler' // the local scheduler does not answer
-  | 'system' // the operating system said no
+  | 'config' // the configuration file is invalid
+  | 'key' // a key file is missing, insecure or invalid
+  | 'locked' // another process is using this data directory
+  | 'exists' // the file or object to create already exists
+  | 'socket' // the API socket cannot be created
+  | 'token' // a join token is malformed, expired or for another site
+  | 'refused' // the other site rejected the request
+  | 'unreachable' // the other site did not respond
+  | 'untrue' // the other site's response fails verification
+  | 'prune' // ledger entries cannot be pruned
+  | 'account' // a local account does not exist or cannot be used
+  | 'scheduler' // the local scheduler does not respond
+  | 'system' // an operating system call failed
 
 /**
- * Something that a person can mend before the node runs: a config, a key file, a lock, a token. The
- * message says what was expected, what came and what to do next.
+ * An error that the administrator can fix before the daemon runs, such as a bad configuration, key
+ * file, lock or token. The message states what was expected, what was found and how to fix it.
  */
 export class Problem extends Failure<ProblemCode> {
   override readonly name = 'Problem'
 }
 
-/** Of a `Failure`, or the system's, such as `ENOENT`; empty when the error has none. */
+/** Returns the code of a `Failure` or a system error, such as `ENOENT`; '' if there is none. */
 export function codeOf(error: unknown): string {
   const code = (error as { code?: unknown } | null | undefined)?.code
   return typeof code === 'string' ? code : ''

@@ -1,6 +1,6 @@
-// Small files that must be whole or absent: made under another name, synced, and put in place by
-// one system call, so that a crash leaves either nothing or all of it. Larger ones that are on the
-// disk when the call returns.
+// Durable file writes. Small files are written atomically: created under a temporary name, synced,
+// and moved into place by one system call, so that a crash leaves all or nothing. Larger files are
+// only synced.
 
 import {
   closeSync,
@@ -17,23 +17,23 @@ import { basename, dirname, join } from 'node:path'
 import { toHex } from '../../protocol/base/crypto.ts'
 import { entropy } from './entropy.ts'
 
-/** Makes `path` with exactly this content. @throws EEXIST when there is anything of that name. */
+/** Creates `path` atomically. @throws EEXIST if the path exists. */
 export function createFile(path: string, text: string, mode: number): void {
-  place(path, text, mode, (draft) => {
+  writeAtomically(path, text, mode, (temporary) => {
     try {
-      linkSync(draft, path)
+      linkSync(temporary, path)
     } finally {
-      unlinkSync(draft)
+      unlinkSync(temporary)
     }
   })
 }
 
-/** Makes `path`, or replaces it as a whole. */
+/** Creates or replaces `path` atomically. */
 export function replaceFile(path: string, text: string, mode: number): void {
-  place(path, text, mode, (draft) => renameSync(draft, path))
+  writeAtomically(path, text, mode, (temporary) => renameSync(temporary, path))
 }
 
-/** What is in the directory is there after a power cut, too. */
+/** Syncs a directory, so that its entries survive a power failure. */
 export function syncDirectory(directory: string): void {
   const handle = openSync(directory, 'r')
   try {
@@ -43,13 +43,18 @@ export function syncDirectory(directory: string): void {
   }
 }
 
-function place(path: string, text: string, mode: number, put: (draft: string) => void): void {
+function writeAtomically(
+  path: string,
+  text: string,
+  mode: number,
+  put: (temporary: string) => void,
+): void {
   const directory = dirname(path)
-  const draft = join(directory, `.${basename(path)}.${toHex(entropy.randomBytes(6))}`)
-  const handle = openSync(draft, 'wx', mode)
+  const temporary = join(directory, `.${basename(path)}.${toHex(entropy.randomBytes(6))}`)
+  const handle = openSync(temporary, 'wx', mode)
   try {
     try {
-      // The umask may have taken bits away.
+      // The umask may have cleared permission bits.
       fchmodSync(handle, mode)
       writeSync(handle, text)
       fsyncSync(handle)
@@ -57,14 +62,14 @@ function place(path: string, text: string, mode: number, put: (draft: string) =>
       closeSync(handle)
     }
   } catch (error) {
-    rmSync(draft, { force: true })
+    rmSync(temporary, { force: true })
     throw error
   }
-  put(draft)
+  put(temporary)
   syncDirectory(directory)
 }
 
-/** `flag` 'wx' refuses a file that is there, 'w' replaces its content. */
+/** Writes and syncs a file. `flag` 'wx' fails if the file exists; 'w' overwrites it. */
 export function writeSynced(
   path: string,
   bytes: Uint8Array,

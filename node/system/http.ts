@@ -1,4 +1,4 @@
-// The HTTP module of Node. To import it as a module costs more than half of a command's start: all
-// that it exports is then looked at, and with it a whole client for the web is loaded.
+// The HTTP module of Node.js. An ES import would take more than half of a command's startup time,
+// because it evaluates every export and thereby loads a complete web client.
 
 export const http = process.getBuiltinModule('node:http')

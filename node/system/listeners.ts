@@ -7,7 +7,10 @@ export class Listeners<Args extends readonly unknown[] = []> {
     this.#listeners.push(listener)
   }
 
-  /** Calls the listeners in the order in which they were added. Nothing is kept for later ones. */
+  /**
+   * Calls the listeners in the order in which they were added. Events are not replayed to later
+   * listeners.
+   */
   notify(...args: Args): void {
     for (const listener of this.#listeners) listener(...args)
   }

@@ -1,9 +1,8 @@
 // The structured log: JSON lines on stderr, or readable lines when stderr is a terminal.
 //
-// Invariants: one event is one line of at most `lineBytesMax`; what could be a secret never leaves
-// (by the field's name, by its value, or because `conceal` named it); a line that exceeds the rate,
-// or that the reader of stderr does not take, is left out and counted, and nothing here ever waits
-// or throws.
+// Invariants: each event is one line of at most `lineBytesMax`. Possible secrets are redacted,
+// whether recognized by field name, by value or through `conceal`. A line is dropped and counted if
+// it exceeds the rate limit or stderr is not being read. Logging never blocks or throws.
 
 import { isoTime } from '../../protocol/base/iso-time.ts'
 import { clock } from './clock.ts'
@@ -17,28 +16,28 @@ export interface Logger {
   info(text: string, fields?: Fields): void
   warn(text: string, fields?: Fields): void
   error(text: string, fields?: Fields): void
-  /** The same log with these fields on every line, such as `{ part: 'net' }`. */
+  /** Returns a logger that adds these fields to every line, such as `{ part: 'net' }`. */
   with(fields: Fields): Logger
-  /** From now on `secret` is shown as `[secret]` wherever it occurs. */
+  /** Replaces `secret` with `[secret]` in all later lines. */
   conceal(secret: string): void
-  /** Lines by level, and `left_out`. */
+  /** Returns the number of lines by level, and of dropped lines as `left_out`. */
   counters(): Readonly<Record<string, number>>
 }
 
-/** What a report writes to: `process.stderr`, or a test's array. */
+/** The destination of a logger: `process.stderr`, or an array in a test. */
 export interface Sink {
   write(line: string): unknown
-  /** Bytes that wait to be taken. */
+  /** Number of buffered bytes not yet written. */
   readonly writableLength?: number
 }
 
 export interface LoggerOptions {
   readonly sink: Sink
   readonly level: Level
-  /** Lines for people instead of JSON. */
+  /** Writes human-readable lines instead of JSON. */
   readonly readable: boolean
   readonly linesPerSecondMax: number
-  /** Epoch ms; the node's clock when left out. */
+  /** Returns epoch milliseconds. The default is the system clock. */
   readonly now?: () => number
 }
 
@@ -47,7 +46,9 @@ const lineBytesMax = 16 * 1024
 const textBytesMax = 2 * 1024
 const depthMax = 4
 const membersMax = 64
-/** Of the sink: beyond it nobody reads, and memory is not the place to keep lines. */
+/**
+ * If the sink buffers more than this, it is not being read, and lines are dropped to bound memory.
+ */
 const waitingBytesMax = 4 * 1024 * 1024
 const concealedMax = 64
 const secretName = /secret|seed|private|password|passphrase|token|credential|authorization/i
@@ -86,7 +87,7 @@ export function createLogger(options: LoggerOptions): Logger {
       return
     }
     if (bucket.leftOut > 0) {
-      write(epochMs, 'warn', 'log lines were left out', { lines: bucket.leftOut })
+      write(epochMs, 'warn', 'log lines were dropped', { lines: bucket.leftOut })
       bucket.leftOut = 0
     }
     bucket.tokens -= 1
@@ -107,12 +108,12 @@ export function createLogger(options: LoggerOptions): Logger {
   return wrap({})
 }
 
-/** The log of a running node. */
+/** Creates the daemon's logger. */
 export function stderrLogger(options: {
   readonly level: Level
   readonly linesPerSecondMax: number
 }): Logger {
-  // A reader that has gone must not end the node.
+  // A closed stderr must not terminate the daemon.
   process.stderr.on('error', () => {})
   return createLogger({
     ...options,
@@ -128,7 +129,7 @@ function jsonLine(epochMs: number, level: Level, text: string, fields: Fields): 
   return `${JSON.stringify({ at, level, text, fields: 'too long' })}\n`
 }
 
-/** The line's own keys win over fields of the same name. */
+/** Renames fields that collide with the line's own keys. */
 function renamed(fields: Fields): Fields {
   const own = ['at', 'level', 'text']
   return Object.fromEntries(
@@ -147,7 +148,10 @@ function readableLine(epochMs: number, level: Level, text: string, fields: Field
   return `${safe.length > lineBytesMax ? `${safe.slice(0, lineBytesMax)}...` : safe}\n`
 }
 
-/** A value that can be written: bounded, without secrets, with bigints and bytes as text. */
+/**
+ * Converts a value for logging: bounded in size, with secrets redacted, and bigints and bytes as
+ * strings.
+ */
 function plain(value: unknown, concealed: readonly string[], depth: number): unknown {
   if (value === null || typeof value === 'boolean' || value === undefined) return value
   if (typeof value === 'string') return hide(cut(value), concealed)
@@ -177,7 +181,7 @@ function plainError(error: Error, inner: (value: unknown) => unknown): Fields {
     message: inner(error.message),
     ...(code === undefined ? {} : { code: inner(code) }),
     ...(error.cause === undefined ? {} : { cause: inner(error.cause) }),
-    // Where it happened; the message is not repeated.
+    // The top stack frames, without the message.
     at: inner(
       error.stack
         ?.split('\n')

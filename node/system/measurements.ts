@@ -1,33 +1,33 @@
-// What a process measures of itself for the metrics: counts and how long things took. Names are a
-// closed list of whoever makes the measures, so that memory stays bounded.
+// Latency histograms for the daemon's metrics. The set of histograms is fixed, so that memory stays
+// bounded.
 
 import { clock } from './clock.ts'
 
 export interface Histogram {
   /** Upper bounds of the buckets, in seconds, ascending. */
   readonly bounds: readonly number[]
-  /** How many were at most as long as each bound; the last one is the number of all. */
+  /** Returns the cumulative count for each bucket. The last value is the total. */
   counts(): readonly number[]
   sum(): number
-  /** The longest of late, in seconds. */
+  /** Returns the recent maximum, in seconds. */
   worst(): number
   add(seconds: number): void
-  /** Measures from here until the returned function is called. */
+  /** Starts a measurement and returns the function that ends it. */
   begin(): () => void
-  /** For how long the oldest of those that have begun and not ended has been under way. */
+  /** Returns the age in seconds of the oldest measurement in progress. */
   pending(): number
 }
 
 const delayEveryMs = 1_000
 
-/** @param worstMs how long the longest is remembered at the least; at most twice as long */
+/** @param worstMs the maximum is remembered for at least this long, and at most twice as long */
 export function openHistogram(bounds: readonly number[], worstMs = 600_000): Histogram {
   const within = [0, ...bounds.map(() => 0)]
-  const begun = new Set<{ readonly atMs: number }>()
-  // Two halves: the older one is dropped when the newer one is full.
+  const active = new Set<{ readonly atMs: number }>()
+  // Maxima of two consecutive windows. The older one is dropped when the newer one ends.
   let halves = { sinceMs: clock.monotonicMs(), newer: 0, older: 0 }
   let sum = 0
-  const turn = (): void => {
+  const rotate = (): void => {
     const now = clock.monotonicMs()
     const ageMs = now - halves.sinceMs
     if (ageMs < worstMs) return
@@ -37,7 +37,7 @@ export function openHistogram(bounds: readonly number[], worstMs = 600_000): His
     const at = bounds.findIndex((bound) => seconds <= bound)
     within[at < 0 ? bounds.length : at]! += 1
     sum += seconds
-    turn()
+    rotate()
     halves.newer = Math.max(halves.newer, seconds)
   }
   return {
@@ -48,32 +48,32 @@ export function openHistogram(bounds: readonly number[], worstMs = 600_000): His
     },
     sum: () => sum,
     worst() {
-      turn()
+      rotate()
       return Math.max(halves.newer, halves.older)
     },
     add,
     begin() {
       const one = { atMs: clock.monotonicMs() }
-      begun.add(one)
+      active.add(one)
       return () => {
-        if (begun.delete(one)) add((clock.monotonicMs() - one.atMs) / 1000)
+        if (active.delete(one)) add((clock.monotonicMs() - one.atMs) / 1000)
       }
     },
     pending() {
-      // In the order in which they began.
-      const [first] = begun
+      // The set iterates in insertion order.
+      const [first] = active
       return first ? (clock.monotonicMs() - first.atMs) / 1000 : 0
     },
   }
 }
 
-/** What a node measures while it runs. */
+/** The histograms of a running daemon. */
 export interface Measurements {
-  /** One synced batch of the database. */
+  /** Duration of a synced database commit. */
   readonly commit: Histogram
-  /** Commands of the local scheduler. */
+  /** Duration of local scheduler commands. `look` is a status poll. */
   readonly scheduler: Readonly<Record<'submit' | 'look' | 'cancel', Histogram>>
-  /** How late the process was to wake up. */
+  /** Event loop delay. */
   readonly delay: Histogram
   stop(): void
 }

@@ -1,9 +1,10 @@
-// What a start has opened, so that a stop, or a start that fails, closes all of it.
+// Tracks the resources opened during startup, so that a shutdown or a failed start closes all of
+// them.
 
 import { messageOf } from './failure.ts'
 import type { Logger } from './logger.ts'
 
-/** Things to close, the last opened first. */
+/** Resources to close, in reverse order of opening. */
 export class Opened {
   readonly #closers: (() => Promise<void> | void)[] = []
 

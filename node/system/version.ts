@@ -1,5 +1,5 @@
-// The version of the program that this process runs. It is read at the start, because an upgrade
-// may exchange the file under a running node.
+// The version of the running program. It is read at startup, because an upgrade may replace the
+// file while the daemon is running.
 
 import { readFileSync } from 'node:fs'
 
