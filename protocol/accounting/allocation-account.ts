@@ -1,6 +1,8 @@
-// Computes a host's account with an authority: the work on its allocations, and its payments
-// [GRANT-6]. It is separate from the balance of the pair, because the authority's log does not have
-// the holds. Invariant: each accepted amount is in exactly one of the two accounts.
+// Computes a host's account with an authority: the work charged to the authority's allocations, and
+// its payments [GRANT-6]. This account is separate from the pair's balance, because the authority's
+// log does not contain the holds.
+//
+// Invariant: each accepted amount is in exactly one of the two accounts.
 
 import { compareBytes, type SiteName } from '../base/ids.ts'
 import { allocationPaymentOf } from '../rules/ledger/allocation-payment.ts'
@@ -11,13 +13,14 @@ export interface AllocationBalance {
   readonly site: SiteName
   readonly accepted: bigint
   readonly paid: bigint
-  /** What the authority still owes the host. */
+  /** The amount that the authority still owes the host. */
   readonly net: bigint
 }
 
 /**
- * The event with the authority as its debtor, so that invoices and ages of debts are computed as
- * for any other account. Undefined if it does not belong to such an account of the log's site.
+ * Rewrites an event with the authority as the debtor, so that invoices and debt ages are computed
+ * as for any other account. Returns undefined if the event does not belong to an allocation account
+ * of the log's site.
  */
 export function chargedToAuthority(
   event: HistoryEvent,
@@ -38,7 +41,7 @@ export function chargedToAuthority(
 }
 
 export function openAllocationBalances(): {
-  /** Takes the results of `chargedToAuthority`. */
+  /** Adds an event returned by `chargedToAuthority`. */
   take(event: HistoryEvent): void
   result(): readonly AllocationBalance[]
 } {

@@ -1,18 +1,20 @@
-// Writes tables as CSV (RFC 4180) that a spreadsheet reads as what they are: what a person has
-// written stays text and is never a formula, and numbers stay numbers, negative ones too. What a
-// cell is depends on its type, not on its look.
+// Formats tables as CSV (RFC 4180) that is safe to open in a spreadsheet: user-supplied text is
+// never interpreted as a formula, and numbers, including negative ones, remain numbers. A cell's
+// type, not its content, determines how it is written.
 
-/** A bigint or a number is written as it is; texts are put in quotes. */
+/** Numbers and bigints are written as is; strings are quoted. */
 export type Cell = string | number | bigint | { readonly decimal: string }
 
-/** After blanks and marks that cannot be seen, a spreadsheet would calculate from here on. */
+/**
+ * Matches text that a spreadsheet could evaluate, also after whitespace or invisible characters.
+ */
 const formula = /^[\s\p{Cf}]*['=+\-@＝＋－＠]|^[\s\p{Cf}]*[\t\r\n]/u
 const controls = /[\u0000-\u0009\u000b-\u001f\u007f]/g
 
 export interface CsvForm {
-  /** Begins with a byte order mark, by which spreadsheets know UTF-8. */
+  /** Starts with a byte order mark, so that spreadsheets detect UTF-8. */
   readonly hasMark?: boolean
-  /** For spreadsheets that read 1.5 as the first of May: `;` between cells, decimals as `1,5`. */
+  /** Uses `;` separators and decimal commas (`1,5`), for locales that read 1.5 as a date. */
   readonly hasCommas?: boolean
 }
 
@@ -25,7 +27,7 @@ export function csvText(
   return `${form.hasMark ? '\ufeff' : ''}${head}\r\n${csvRows(rows, form)}`
 }
 
-/** Without a header: more of a table whose beginning was written before. */
+/** Formats rows without a header, to continue a table. */
 export function csvRows(
   rows: Iterable<readonly Cell[]>,
   { hasCommas = false }: CsvForm = {},

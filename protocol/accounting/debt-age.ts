@@ -1,5 +1,5 @@
-// Computes the age of a debt and its overdue part. Payments, and work in the other direction, cover
-// the oldest charges first, so a debt consists of the newest charges that add up to it.
+// Computes the age of a debt and its overdue part. Payments, and work in the opposite direction,
+// cover the oldest charges first, so a debt consists of the newest charges that add up to it.
 
 import { monthAfter, monthOf, monthStart } from '../base/months.ts'
 
@@ -18,15 +18,15 @@ export interface DebtAge {
 
 const dayMs = 86_400_000
 
-/** The start of the due day, in UTC. The charges of a month share it. */
+/** Returns the start of the due day, in UTC. All charges of a month have the same due date. */
 export function dueDateOfCharge(epochMs: number, termSeconds: number): number {
   const monthEndEpochMs = monthStart(monthAfter(monthOf(epochMs))) - 1
   return Math.floor((monthEndEpochMs + termSeconds * 1_000) / dayMs) * dayMs
 }
 
 /**
- * The part of `debt` that no charge explains dates from `otherwiseEpochMs`. An amount is overdue
- * once its due day has ended.
+ * Computes the age of a debt. Any part that the charges do not cover dates from `otherwiseEpochMs`.
+ * An amount is overdue once its due day has ended.
  */
 export function ageOfDebt(
   debt: bigint,

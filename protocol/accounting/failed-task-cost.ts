@@ -1,14 +1,14 @@
-// What was spent for tasks that have failed. The ledger has one amount for many tasks, so it is
-// shared out by their core time.
+// Computes the cost of failed tasks. The ledger records one amount for many tasks, so the amount is
+// apportioned by core time.
 
 import { mulDivDown } from '../base/units.ts'
 
-/** Of the same tasks. */
+/** Totals for one set of tasks. */
 export interface Shared {
   readonly tasks: number
   readonly failed: number
   readonly coreSeconds: number
-  /** Core-seconds of those that failed; absent: of none, or not known. */
+  /** Core-seconds of the failed tasks; absent if there are none or the value is unknown. */
   readonly failedSeconds?: number | undefined
   /** Microcredits. */
   readonly amount: bigint

@@ -1,9 +1,10 @@
-// Replays a log into a history of holds, payments and balances, for invoices, reputation and
-// accounts. The ledger's rules have checked the log before (a node's own, or a verified export).
-// Invariants: amounts only grow, as in the ledger. After the final usage of a hold, the largest of
-// what the home accepted, an agreed proposal and a ruling counts as accepted, and the smallest of
-// claim, forgiveness, agreed proposal and ruling is asked. The hold is done when the two meet.
-// Memory holds terms, open holds and accounts, not the log.
+// Replays a log into a history of credit holds, payments and balances, for invoices, reputation and
+// accounts. The log must already be validated: the daemon's own, or a verified export.
+//
+// Invariants: amounts only grow, as in the ledger. After a hold's final usage, the accepted amount
+// is the maximum of the home's acceptance, an agreed proposal and a ruling. The requested amount is
+// the minimum of the claim, a forgiveness, an agreed proposal and a ruling. The hold is done when
+// the two meet. Only terms, open holds and accounts are kept in memory.
 
 import { compareBytes, type Sid, type SiteName } from '../base/ids.ts'
 import {
@@ -18,140 +19,38 @@ import {
   type ContractOffer,
   type PairStatement,
   type Statement,
-  type StatementKind,
   type StatementOf,
   type Usage,
 } from '../rules/ledger/statement.ts'
 import { directionKey } from '../rules/ledger/tables.ts'
+import type {
+  Claim,
+  History,
+  HistoryEvent,
+  HoldHistory,
+  PairSums,
+  SaidAt,
+  Settled,
+} from './history-types.ts'
 
-/** A statement at its index in the log. */
-export interface LoggedStatement {
-  readonly index: number
-  readonly sid: Sid
-  readonly statement: Statement
-}
-
-/** The place and time of a statement; `at` is the author's own time, epoch ms. */
-export interface SaidAt {
-  readonly index: number
-  readonly sid: Sid
-  readonly kind: StatementKind
-  readonly by: SiteName
-  readonly at: number
-}
-
-/** A usage. Its sums are cumulative for the hold. */
-export interface Claim {
-  readonly said: SaidAt
-  readonly amount: Microcredits
-  readonly final: 0 | 1
-  readonly usage: Usage
-}
-
-/** A hold from its first entry to the present one. */
-export interface HoldHistory {
-  readonly sid: Sid
-  readonly asked: SaidAt
-  readonly contract: Sid
-  readonly terms: ContractOffer
-  readonly home: SiteName
-  readonly host: SiteName
-  readonly amount: Microcredits
-  readonly tasks: number
-  /** The allocation that pays; '' for the home's credit at the host. */
-  readonly grant: Sid | ''
-  /** When the host took the hold; undefined before. */
-  readonly heldEpochMs: number | undefined
-  /** The last accepted claim and those after it. */
-  readonly claims: readonly Claim[]
-  readonly final: Claim | undefined
-  /** Accepted in all: by the home, an agreement or a ruling. */
-  readonly accepted: Microcredits
-  /** The part that the home itself has accepted. */
-  readonly acceptedByHome: Microcredits
-  /** Usage for which something was accepted. */
-  readonly billed: Usage
-  /** What the host asks for; undefined before the final usage. */
-  readonly asks: Microcredits | undefined
-  readonly disputed: boolean
-  /** When the home had first accepted or contested all of the final usage, epoch ms. */
-  readonly answeredEpochMs: number | undefined
-  /** The arbiter's newest ruling. */
-  readonly ruled: { readonly amount: Microcredits; readonly said: SaidAt } | undefined
-  readonly state: 'asked' | 'held' | 'done' | 'void' | 'declined'
-}
-
-export type HistoryEvent =
-  /** A final usage was issued. */
-  | { readonly kind: 'claimed'; readonly hold: HoldHistory; readonly claim: Claim }
-  /** The home owes the host more, or an allocation has paid it. */
-  | {
-      readonly kind: 'accepted'
-      readonly said: SaidAt
-      readonly hold: HoldHistory
-      readonly claim: Claim
-      readonly moved: Microcredits
-      /** Usage of that claim for which nothing was accepted before. */
-      readonly used: Usage
-    }
-  | { readonly kind: 'ended'; readonly said: SaidAt; readonly hold: HoldHistory }
-  | ({ readonly kind: 'settled' } & Settled)
-  | {
-      readonly kind: 'accused'
-      readonly said: SaidAt
-      readonly accused: SiteName
-      readonly epoch: number
-      readonly proof: string
-    }
-
-/** A payment outside, or a debt that was given up: the debtor owes less. */
-export interface Settled {
-  readonly said: SaidAt
-  readonly creditor: SiteName
-  readonly debtor: SiteName
-  readonly amount: Microcredits
-  readonly how: 'paid' | 'forgiven'
-  readonly reference: string
-}
-
-/** What a debtor owes a creditor, and what is open between them. */
-export interface PairSums {
-  readonly creditor: SiteName
-  readonly debtor: SiteName
-  readonly accepted: Microcredits
-  readonly settled: Microcredits
-  /** Claimed, and neither accepted nor contested. */
-  readonly claimed: Microcredits
-  /** Contested, and not resolved. */
-  readonly disputed: Microcredits
-  /** Held, and neither claimed nor accepted. */
-  readonly held: Microcredits
-}
-
-export interface History {
-  /** The site whose log it is. */
-  readonly log: SiteName
-  /** Replays the next statement, and returns what has followed from it. */
-  take(next: LoggedStatement): readonly HistoryEvent[]
-  /** Holds that may still change, oldest first. */
-  openHolds(): readonly HoldHistory[]
-  /** Each pair of creditor and debtor with an amount that is not 0, sorted by names. */
-  sums(): readonly PairSums[]
-  /** The site that granted an allocation. */
-  authorityOf(grant: Sid): SiteName | undefined
-  /** The credit limit that `creditor` last granted `debtor`. */
-  limit(creditor: SiteName, debtor: SiteName): Microcredits
-  /** The newest time of a statement of `from` to `to`, epoch ms; 0 without any. */
-  newestEpochMs(from: SiteName, to: SiteName): number
-}
+export type {
+  Claim,
+  History,
+  HistoryEvent,
+  HoldHistory,
+  LoggedStatement,
+  PairSums,
+  SaidAt,
+  Settled,
+} from './history-types.ts'
 
 interface Proposal {
   readonly amount: Microcredits
   readonly hold: Sid
 }
 
-interface Books {
-  /** Contracts under which holds may still be asked, the oldest first, for each `home>host`. */
+interface Accounts {
+  /** Contracts under which holds may still be requested, oldest first, keyed by `home>host`. */
   readonly terms: Map<string, Map<Sid, StatementOf<'contract'> & ContractOffer>>
   readonly holds: Map<Sid, HoldHistory>
   readonly proposals: Map<Sid, Proposal>
@@ -162,9 +61,9 @@ interface Books {
   readonly newest: Map<string, number>
 }
 
-/** Begins before the first entry of the log of `log`. */
+/** Creates an empty history for the log of the site `log`. */
 export function openHistory(log: SiteName): History {
-  const books: Books = {
+  const accounts: Accounts = {
     terms: new Map(),
     holds: new Map(),
     proposals: new Map(),
@@ -186,14 +85,14 @@ export function openHistory(log: SiteName): History {
         const { accused, epoch, proof } = statement
         return [{ kind: 'accused', said, accused, epoch, proof }]
       }
-      return isBetweenSites(statement) ? takePair(books, statement, said) : []
+      return isBetweenSites(statement) ? replayPairStatement(accounts, statement, said) : []
     },
-    openHolds: () => [...books.holds.values()],
+    openHolds: () => [...accounts.holds.values()],
     authorityOf: (grant) => authorities.get(grant),
-    sums: () => sumsOf(books),
+    sums: () => sumsOf(accounts),
     limit: (creditor, debtor) =>
-      books.limits.get(directionKey(creditor, debtor)) ?? zeroMicrocredits,
-    newestEpochMs: (from, to) => books.newest.get(directionKey(from, to)) ?? 0,
+      accounts.limits.get(directionKey(creditor, debtor)) ?? zeroMicrocredits,
+    newestEpochMs: (from, to) => accounts.newest.get(directionKey(from, to)) ?? 0,
   }
 }
 
@@ -201,78 +100,86 @@ function isBetweenSites(statement: Statement): statement is PairStatement {
   return statement.kind !== 'federation' && statement.to !== everybody
 }
 
-function takePair(books: Books, statement: PairStatement, said: SaidAt): HistoryEvent[] {
-  books.newest.set(directionKey(statement.from, statement.to), statement.at)
+function replayPairStatement(
+  accounts: Accounts,
+  statement: PairStatement,
+  said: SaidAt,
+): HistoryEvent[] {
+  accounts.newest.set(directionKey(statement.from, statement.to), statement.at)
   switch (statement.kind) {
     case 'credit':
-      books.limits.set(directionKey(statement.from, statement.to), statement.limit)
+      accounts.limits.set(directionKey(statement.from, statement.to), statement.limit)
       return []
     case 'contract':
-      if (statement.side === 'offer') offerTerms(books, statement, said)
+      if (statement.side === 'offer') offerTerms(accounts, statement, said)
       return []
     case 'hold':
-      return askHold(books, statement, said)
+      return requestHold(accounts, statement, said)
     case 'held':
-      return update(books, statement.hold, (hold) => ({
+      return update(accounts, statement.hold, (hold) => ({
         ...hold,
         state: 'held',
         heldEpochMs: said.at,
       }))
     case 'declined':
     case 'void':
-      return giveUp(books, statement, said)
+      return abandonHold(accounts, statement, said)
     case 'usage':
-      return claim(books, statement, said)
+      return claim(accounts, statement, said)
     case 'accept':
-      return accept(books, statement, said)
+      return accept(accounts, statement, said)
     case 'dispute':
-      return dispute(books, statement, said)
+      return dispute(accounts, statement, said)
     case 'resolve':
-      return resolve(books, statement, said)
+      return resolve(accounts, statement, said)
     case 'settle':
-      return settle(books, statement, said)
+      return settle(accounts, statement, said)
     default:
       return []
   }
 }
 
 function offerTerms(
-  books: Books,
+  accounts: Accounts,
   offer: StatementOf<'contract'> & ContractOffer,
   { sid, at }: SaidAt,
 ): void {
   const direction = directionKey(offer.from, offer.to)
-  const offers = books.terms.get(direction) ?? new Map<Sid, typeof offer>()
+  const offers = accounts.terms.get(direction) ?? new Map<Sid, typeof offer>()
   for (const [old, before] of offers) {
     if (before.at + contractLifeMs >= at) break
     offers.delete(old)
   }
-  books.terms.set(direction, offers.set(sid, offer))
+  accounts.terms.set(direction, offers.set(sid, offer))
 }
 
 function update(
-  books: Books,
+  accounts: Accounts,
   sid: Sid,
   change: (hold: HoldHistory) => HoldHistory,
 ): HistoryEvent[] {
-  const hold = books.holds.get(sid)
-  if (hold) books.holds.set(sid, change(hold))
+  const hold = accounts.holds.get(sid)
+  if (hold) accounts.holds.set(sid, change(hold))
   return []
 }
 
-function askHold(books: Books, asked: StatementOf<'hold'>, said: SaidAt): HistoryEvent[] {
-  const terms = books.terms.get(directionKey(asked.from, asked.to))?.get(asked.contract)
+function requestHold(
+  accounts: Accounts,
+  request: StatementOf<'hold'>,
+  said: SaidAt,
+): HistoryEvent[] {
+  const terms = accounts.terms.get(directionKey(request.from, request.to))?.get(request.contract)
   if (!terms) return []
-  books.holds.set(said.sid, {
+  accounts.holds.set(said.sid, {
     sid: said.sid,
     asked: said,
-    contract: asked.contract,
+    contract: request.contract,
     terms,
-    home: asked.from,
-    host: asked.to,
-    amount: asked.amount,
-    tasks: asked.tasks,
-    grant: asked.grant,
+    home: request.from,
+    host: request.to,
+    amount: request.amount,
+    tasks: request.tasks,
+    grant: request.grant,
     heldEpochMs: undefined,
     claims: [],
     final: undefined,
@@ -288,101 +195,116 @@ function askHold(books: Books, asked: StatementOf<'hold'>, said: SaidAt): Histor
   return []
 }
 
-function giveUp(
-  books: Books,
+function abandonHold(
+  accounts: Accounts,
   { kind, hold: sid }: StatementOf<'declined' | 'void'>,
   said: SaidAt,
 ): HistoryEvent[] {
-  const hold = books.holds.get(sid)
-  books.holds.delete(sid)
+  const hold = accounts.holds.get(sid)
+  accounts.holds.delete(sid)
   return hold ? [{ kind: 'ended', said, hold: { ...hold, state: kind } }] : []
 }
 
-function claim(books: Books, usage: StatementOf<'usage'>, said: SaidAt): HistoryEvent[] {
-  const hold = books.holds.get(usage.hold)
+function claim(accounts: Accounts, usage: StatementOf<'usage'>, said: SaidAt): HistoryEvent[] {
+  const hold = accounts.holds.get(usage.hold)
   if (!hold) return []
   const { amount, final, tasks, core_s, gib_s } = usage
-  const made: Claim = { said, amount, final, usage: { tasks, core_s, gib_s } }
-  const claims = [...hold.claims, made]
+  const newClaim: Claim = { said, amount, final, usage: { tasks, core_s, gib_s } }
+  const claims = [...hold.claims, newClaim]
   if (final === 0) {
-    books.holds.set(hold.sid, { ...hold, claims })
+    accounts.holds.set(hold.sid, { ...hold, claims })
     return []
   }
-  const claimed = { ...hold, claims, final: made, asks: amount }
-  const event: HistoryEvent = { kind: 'claimed', hold: claimed, claim: made }
+  const claimed = { ...hold, claims, final: newClaim, asks: amount }
+  const event: HistoryEvent = { kind: 'claimed', hold: claimed, claim: newClaim }
   if (hold.accepted < amount) {
-    books.holds.set(hold.sid, claimed)
+    accounts.holds.set(hold.sid, claimed)
     return [event]
   }
-  // All of it was accepted before, so the home has nothing to answer.
+  // The entire amount is already accepted, so no response from the home is needed.
   const answered = { ...claimed, answeredEpochMs: hold.answeredEpochMs ?? said.at }
-  return [event, ...move(books, answered, said, made)]
+  return [event, ...move(accounts, answered, said, newClaim)]
 }
 
-function accept(books: Books, statement: StatementOf<'accept'>, at: SaidAt): HistoryEvent[] {
-  const hold = books.holds.get(statement.hold)
+function accept(accounts: Accounts, statement: StatementOf<'accept'>, at: SaidAt): HistoryEvent[] {
+  const hold = accounts.holds.get(statement.hold)
   const from = hold?.claims.findIndex(({ said: { sid } }) => sid === statement.usage) ?? -1
   const cited = hold?.claims[from]
   if (!hold || !cited) return []
-  const kept = { ...hold, claims: hold.claims.slice(from) }
-  const answers = kept.asks !== undefined && statement.amount >= kept.asks
-  return move(books, byHome(kept, statement.amount, answers ? at : undefined), at, cited)
+  const trimmed = { ...hold, claims: hold.claims.slice(from) }
+  const coversFinal = trimmed.asks !== undefined && statement.amount >= trimmed.asks
+  return move(accounts, byHome(trimmed, statement.amount, coversFinal ? at : undefined), at, cited)
 }
 
-function dispute(books: Books, statement: StatementOf<'dispute'>, at: SaidAt): HistoryEvent[] {
-  const hold = books.holds.get(statement.hold)
+function dispute(
+  accounts: Accounts,
+  statement: StatementOf<'dispute'>,
+  at: SaidAt,
+): HistoryEvent[] {
+  const hold = accounts.holds.get(statement.hold)
   if (!hold?.final) return []
   const uncontested = larger(zeroMicrocredits, hold.final.amount - statement.contested)
   const answered = byHome(hold, uncontested, at)
-  return move(books, { ...answered, disputed: true }, at, hold.final)
+  return move(accounts, { ...answered, disputed: true }, at, hold.final)
 }
 
-/** Counts an amount that the home has accepted; `answer`: all of the final usage is answered. */
-function byHome(hold: HoldHistory, amount: bigint, answer: SaidAt | undefined): HoldHistory {
+/**
+ * Records an amount that the home accepted. `response` is set if it covers the entire final usage.
+ */
+function byHome(hold: HoldHistory, amount: bigint, response: SaidAt | undefined): HoldHistory {
   return {
     ...hold,
     acceptedByHome: larger(hold.acceptedByHome, amount),
-    answeredEpochMs: hold.answeredEpochMs ?? answer?.at,
+    answeredEpochMs: hold.answeredEpochMs ?? response?.at,
   }
 }
 
-function resolve(books: Books, statement: StatementOf<'resolve'>, at: SaidAt): HistoryEvent[] {
+function resolve(
+  accounts: Accounts,
+  statement: StatementOf<'resolve'>,
+  at: SaidAt,
+): HistoryEvent[] {
   switch (statement.side) {
     case 'offer':
-      books.proposals.set(at.sid, { hold: statement.hold, amount: statement.amount })
+      accounts.proposals.set(at.sid, { hold: statement.hold, amount: statement.amount })
       return []
     case 'agree': {
-      const proposal = books.proposals.get(statement.resolve)
-      const hold = proposal && books.holds.get(proposal.hold)
+      const proposal = accounts.proposals.get(statement.resolve)
+      const hold = proposal && accounts.holds.get(proposal.hold)
       if (!proposal || !hold?.final) return []
       const { amount } = proposal
-      // One of the two is the home, so the home has agreed, whoever proposed it.
+      // The home either proposed or agreed, so it has accepted the amount in both cases.
       const agreed = byHome({ ...hold, asks: smaller(hold.asks, amount) }, amount, at)
-      return move(books, agreed, at, hold.final)
+      return move(accounts, agreed, at, hold.final)
     }
     case 'forgive':
-      return asked(books, statement.hold, statement.amount, at)
+      return limitRequested(accounts, statement.hold, statement.amount, at)
     case 'ruling': {
-      const hold = books.holds.get(statement.hold)
+      const hold = accounts.holds.get(statement.hold)
       if (!hold?.final) return []
       const ruled = { amount: statement.amount, said: at }
       const asks = smaller(hold.asks, statement.amount)
-      return move(books, { ...hold, ruled, asks }, at, hold.final)
+      return move(accounts, { ...hold, ruled, asks }, at, hold.final)
     }
     case 'clause':
       return []
   }
 }
 
-/** The host asks for no more than `amount`. */
-function asked(books: Books, sid: Sid, amount: Microcredits, at: SaidAt): HistoryEvent[] {
-  const hold = books.holds.get(sid)
+/** Limits the amount that the host requests to `amount`. */
+function limitRequested(
+  accounts: Accounts,
+  sid: Sid,
+  amount: Microcredits,
+  at: SaidAt,
+): HistoryEvent[] {
+  const hold = accounts.holds.get(sid)
   if (!hold?.final) return []
-  return move(books, { ...hold, asks: smaller(hold.asks, amount) }, at, hold.final)
+  return move(accounts, { ...hold, asks: smaller(hold.asks, amount) }, at, hold.final)
 }
 
-/** Stores a hold with all that counts as accepted now, and returns what has followed. */
-function move(books: Books, hold: HoldHistory, said: SaidAt, cited: Claim): HistoryEvent[] {
+/** Recomputes a hold's accepted amount, stores the hold, and returns the resulting events. */
+function move(accounts: Accounts, hold: HoldHistory, said: SaidAt, cited: Claim): HistoryEvent[] {
   const accepted = larger(hold.accepted, larger(hold.acceptedByHome, hold.ruled?.amount ?? 0n))
   const moved = microcredits(accepted - hold.accepted)
   const isDone = hold.asks !== undefined && accepted >= hold.asks
@@ -392,21 +314,21 @@ function move(books: Books, hold: HoldHistory, said: SaidAt, cited: Claim): Hist
     next = { ...next, billed: atLeast(hold.billed, cited.usage) }
     const used = minus(next.billed, hold.billed)
     events.push({ kind: 'accepted', said, hold: next, claim: cited, moved, used })
-    if (hold.grant === '') add(books.accepted, directionKey(hold.host, hold.home), moved)
+    if (hold.grant === '') add(accounts.accepted, directionKey(hold.host, hold.home), moved)
   }
   if (isDone && hold.state !== 'done') events.push({ kind: 'ended', said, hold: next })
-  // A statement that crossed the last one may still raise a hold that ended below its claim.
-  if (isDone && accepted >= (hold.final?.amount ?? 0n)) books.holds.delete(hold.sid)
-  else books.holds.set(hold.sid, next)
+  // Retain a hold that ended below its claim: a concurrent statement may still raise it.
+  if (isDone && accepted >= (hold.final?.amount ?? 0n)) accounts.holds.delete(hold.sid)
+  else accounts.holds.set(hold.sid, next)
   return events
 }
 
-function settle(books: Books, statement: StatementOf<'settle'>, at: SaidAt): HistoryEvent[] {
+function settle(accounts: Accounts, statement: StatementOf<'settle'>, at: SaidAt): HistoryEvent[] {
   if (statement.side === 'offer') {
     const { amount, reference } = statement
     const [debtor, creditor] =
       statement.payer === 'author' ? [statement.from, statement.to] : [statement.to, statement.from]
-    books.settlements.set(at.sid, { creditor, debtor, amount, how: 'paid', reference })
+    accounts.settlements.set(at.sid, { creditor, debtor, amount, how: 'paid', reference })
     return []
   }
   let settled: Settled
@@ -414,19 +336,19 @@ function settle(books: Books, statement: StatementOf<'settle'>, at: SaidAt): His
     const { from: creditor, to: debtor, amount, reference } = statement
     settled = { said: at, creditor, debtor, amount, how: 'forgiven', reference }
   } else {
-    const offered = books.settlements.get(statement.settle)
+    const offered = accounts.settlements.get(statement.settle)
     if (!offered) return []
-    books.settlements.delete(statement.settle)
+    accounts.settlements.delete(statement.settle)
     settled = { said: at, ...offered }
   }
   const pair = directionKey(settled.creditor, settled.debtor)
-  if (settled.amount > 0n) add(books.settled, pair, settled.amount)
+  if (settled.amount > 0n) add(accounts.settled, pair, settled.amount)
   return [{ kind: 'settled', ...settled }]
 }
 
 type Sums = { -readonly [K in keyof PairSums]: PairSums[K] }
 
-function sumsOf(books: Books): PairSums[] {
+function sumsOf(accounts: Accounts): PairSums[] {
   const pairs = new Map<string, Sums>()
   const pairOf = (key: string): Sums => {
     const [creditor = '', debtor = ''] = key.split('>')
@@ -447,9 +369,9 @@ function sumsOf(books: Books): PairSums[] {
     }
     return pair
   }
-  for (const [key, amount] of books.accepted) pairOf(key).accepted = amount
-  for (const [key, amount] of books.settled) pairOf(key).settled = amount
-  for (const hold of books.holds.values()) {
+  for (const [key, amount] of accounts.accepted) pairOf(key).accepted = amount
+  for (const [key, amount] of accounts.settled) pairOf(key).settled = amount
+  for (const hold of accounts.holds.values()) {
     if (hold.state !== 'held' || hold.grant !== '') continue
     const pair = pairOf(directionKey(hold.host, hold.home))
     const open = openPart(hold)
@@ -463,7 +385,7 @@ function sumsOf(books: Books): PairSums[] {
   )
 }
 
-/** Asked for, and not accepted. */
+/** Returns the amount that is requested but not accepted. */
 export function openPart(hold: HoldHistory): Microcredits {
   const newest = hold.asks ?? hold.claims.at(-1)?.amount ?? zeroMicrocredits
   return larger(zeroMicrocredits, newest - hold.accepted)

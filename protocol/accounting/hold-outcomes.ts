@@ -1,8 +1,10 @@
-// Decides for each hold whether home and host kept their promises, as far as statements show it.
-// Reputation is computed from this. Invariants: silence is never a failure. A home has failed to
-// pay only if its own later statements show that it was there after the deadline and did not
-// answer. A host has failed only if an arbiter found that it claimed too much. A hold that was
-// given up tells nothing, since the ledger does not show the reason.
+// Determines from the statements whether the home and the host met their obligations for each
+// credit hold. Reputation is computed from these outcomes.
+//
+// Invariants: silence is never a failure. A home has failed to pay only if its own later statements
+// show that it was active after the deadline and did not respond. A host has failed only if an
+// arbiter ruled that it overcharged. An abandoned hold is neutral, because the ledger does not
+// record the reason.
 
 import { unreachable } from '../base/assert.ts'
 import type { Sid, SiteName } from '../base/ids.ts'
@@ -16,11 +18,11 @@ import {
 } from './history.ts'
 
 /**
- * Kept promises: `delivered` (the host's work was accepted in the end) and `paid` (the home
- * answered within `accept_s` and accepted this much). Failures: `overruled` (a ruling took this
- * from the host's claim, or added it to what the home had accepted) and `unpaid`. Neither:
- * `paid_late` (the home answered after the deadline, or only others did) and `given_up` (held and
- * then void).
+ * Successes: `delivered` (the host's work was eventually accepted) and `paid` (the home responded
+ * within `accept_s` and accepted this amount). Failures: `overruled` (a ruling deducted this amount
+ * from the host's claim, or added it to the home's acceptance) and `unpaid`. Neutral: `paid_late`
+ * (the home responded after the deadline, or only others did) and `given_up` (held and then
+ * voided).
  */
 export type How = 'delivered' | 'paid' | 'overruled' | 'unpaid' | 'paid_late' | 'given_up'
 
@@ -32,7 +34,7 @@ export interface HoldOutcome {
   readonly index: number
   readonly sid: Sid
   readonly log: SiteName
-  /** The site that is judged, and the other one. */
+  /** The site that is assessed; `counterparty` is the other one. */
   readonly site: SiteName
   readonly counterparty: SiteName
   readonly role: 'home' | 'host'
@@ -57,7 +59,7 @@ export function countsAs(how: How): Counts {
   }
 }
 
-/** What an event of a history shows about home and host. */
+/** Returns the outcomes that a history event implies for the home and the host. */
 export function outcomesOf(log: SiteName, event: HistoryEvent): HoldOutcome[] {
   if (event.kind !== 'ended' || event.hold.home === event.hold.host) return []
   const { hold, said } = event
@@ -67,7 +69,7 @@ export function outcomesOf(log: SiteName, event: HistoryEvent): HoldOutcome[] {
     case 'declined':
       return []
     case 'void':
-      return [judged(log, hold, said, { role: 'host', how: 'given_up' }, hold.amount)]
+      return [outcomeOf(log, hold, said, { role: 'host', how: 'given_up' }, hold.amount)]
     case 'done':
       return doneOutcomes(log, hold, said).filter(({ value }) => value > 0n)
     default:
@@ -78,29 +80,30 @@ export function outcomesOf(log: SiteName, event: HistoryEvent): HoldOutcome[] {
 function doneOutcomes(log: SiteName, hold: HoldHistory, said: SaidAt): HoldOutcome[] {
   const how = isInTime(hold) ? 'paid' : 'paid_late'
   const outcomes = [
-    judged(log, hold, said, { role: 'host', how: 'delivered' }, hold.accepted),
-    judged(log, hold, said, { role: 'home', how }, hold.acceptedByHome),
+    outcomeOf(log, hold, said, { role: 'host', how: 'delivered' }, hold.accepted),
+    outcomeOf(log, hold, said, { role: 'home', how }, hold.acceptedByHome),
   ]
   if (!hold.ruled || !hold.final) return outcomes
   const { amount, said: ruled } = hold.ruled
   return [
     ...outcomes,
-    judged(log, hold, ruled, { role: 'host', how: 'overruled' }, hold.final.amount - amount),
-    judged(log, hold, ruled, { role: 'home', how: 'overruled' }, amount - hold.acceptedByHome),
+    outcomeOf(log, hold, ruled, { role: 'host', how: 'overruled' }, hold.final.amount - amount),
+    outcomeOf(log, hold, ruled, { role: 'home', how: 'overruled' }, amount - hold.acceptedByHome),
   ]
 }
 
 /**
- * The part of a final usage that the home has neither accepted nor contested after the deadline.
+ * Returns the parts of final usages that the home neither accepted nor contested by the deadline.
  */
 export function unpaidOutcomes(history: History): HoldOutcome[] {
   return history.openHolds().flatMap((hold) => {
     const { final, home, host } = hold
     if (!final || hold.state !== 'held' || hold.disputed || home === host) return []
     const deadline = deadlineOf(hold)
-    // A later statement of the home to this host shows that it was there and did not answer.
+    // Only a later statement from the home to this host proves that it was active and did not
+    // respond.
     if (history.newestEpochMs(home, host) <= deadline) return []
-    const unpaid = judged(
+    const unpaid = outcomeOf(
       history.log,
       hold,
       final.said,
@@ -111,7 +114,9 @@ export function unpaidOutcomes(history: History): HoldOutcome[] {
   })
 }
 
-/** When the home must have answered the final usage; infinite before there is one. */
+/**
+ * Returns the deadline for the home's response to the final usage; unlimited until there is one.
+ */
 export function deadlineOf({ final, terms }: HoldHistory): number {
   return final ? final.said.at + terms.accept_s * 1_000 : Number.MAX_SAFE_INTEGER
 }
@@ -120,7 +125,7 @@ function isInTime(hold: HoldHistory): boolean {
   return hold.answeredEpochMs !== undefined && hold.answeredEpochMs <= deadlineOf(hold)
 }
 
-function judged(
+function outcomeOf(
   log: SiteName,
   hold: HoldHistory,
   said: SaidAt,

@@ -1,6 +1,6 @@
-// Adds to an invoice what a finance office needs: a number, the parties' addresses, a due date and
-// the total in a currency. The total is the net charge of the period, so the totals of all periods,
-// less the settlements, add up to the balance.
+// Adds the details that a finance office requires to an invoice: a number, the parties' addresses,
+// a due date and the total in a currency. The total is the net charge for the period, so the totals
+// of all periods minus the settlements equal the balance.
 
 import { sha256Hex } from '../base/crypto.ts'
 import { encode } from '../base/encoding.ts'
@@ -18,9 +18,9 @@ export interface Party {
 }
 
 export interface InvoiceHead {
-  /** It depends only on the two sites and the period, so both sites compute the same. */
+  /** Derived only from the two sites and the period, so both sites compute the same number. */
   readonly number: string
-  /** `2026-03-31`: the last day of the period. */
+  /** The last day of the period, such as `2026-03-31`. */
   readonly date: string
   readonly dueDate: string
   /** The period has not ended, so the total can still change. */
@@ -39,7 +39,10 @@ export interface InvoiceHead {
   readonly note: readonly string[]
 }
 
-/** Undefined for the whole ledger, which is a statement of account and not an invoice. */
+/**
+ * Creates the invoice header. Returns undefined for an open-ended period, which is a statement of
+ * account rather than an invoice.
+ */
 export function invoiceHead(
   invoice: Invoice,
   terms: InvoiceTerms,
@@ -89,7 +92,7 @@ export function invoiceHead(
   }
 }
 
-/** The labeled lines of the head, which every format shows. */
+/** Returns the labeled header lines that every format shows. */
 export function headFacts(head: InvoiceHead): (readonly [label: string, text: string])[] {
   const { money, total } = head
   const party = ({ site, address }: Party): string => [site, ...address].join('\n')
@@ -110,7 +113,7 @@ export function headFacts(head: InvoiceHead): (readonly [label: string, text: st
   ]
 }
 
-/** Rounds half away from zero, to the currency's smallest unit. */
+/** Converts credits to a currency, rounding half away from zero to its smallest unit. */
 export function inCurrency(microcredits: bigint, { millionths, decimals }: CreditValue): string {
   const unit = 10n ** BigInt(12 - decimals)
   const exact = (microcredits < 0n ? -microcredits : microcredits) * BigInt(millionths)
@@ -118,14 +121,14 @@ export function inCurrency(microcredits: bigint, { millionths, decimals }: Credi
   return `${microcredits < 0n && rounded > 0n ? '-' : ''}${decimalText(rounded, decimals)}`
 }
 
-/** `2026-03-31`, in UTC. */
+/** Formats a date as `2026-03-31`, in UTC. */
 export function dayText(epochMs: number): string {
   return dateTimeText(epochMs).slice(0, 10)
 }
 
 /**
- * One row for each charge and settlement, and one for the total. Only the total is converted to the
- * currency, because rounded rows would not add up to it.
+ * Formats an invoice as CSV, with one row per charge and settlement and one for the total. Only the
+ * total is converted to the currency, because rounded rows would not add up to it.
  */
 export function invoiceCsv(
   invoice: Invoice,

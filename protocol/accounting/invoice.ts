@@ -1,8 +1,9 @@
-// Makes an invoice between two sites for a period, from the log of one of them: accepted amounts
-// with their usage, payments, and the balance before and after. Invariants: opening balance + what
-// is invoiced - what is settled = closing balance. A statement belongs to a period by its author's
-// time. Amounts of the two directions are never mixed. What an allocation paid is in the lines and
-// changes no balance.
+// Creates an invoice between two sites for a period, from the log of one of them: accepted amounts
+// with their usage, payments, and the opening and closing balances.
+//
+// Invariants: opening balance + invoiced - settled = closing balance. The author's timestamp
+// assigns a statement to a period. Amounts in the two directions are never mixed. Amounts paid by
+// an allocation are listed but do not affect the balance.
 
 import type { Sid, SiteName } from '../base/ids.ts'
 import { ok, refuse, type Outcome } from '../base/outcome.ts'
@@ -19,10 +20,10 @@ import type {
   Settled,
 } from './history.ts'
 
-/** Nobody would read a longer document. A shorter period has fewer lines. */
+/** Maximum number of lines in an invoice. A shorter period yields fewer lines. */
 export const invoiceLinesMax = 100_000
 
-/** From `fromEpochMs` on and before `untilEpochMs`. */
+/** `fromEpochMs` is inclusive and `untilEpochMs` is exclusive. */
 export interface Period {
   readonly fromEpochMs: number
   readonly untilEpochMs: number
@@ -32,9 +33,9 @@ export interface Period {
 export interface InvoiceLine {
   readonly creditor: SiteName
   readonly debtor: SiteName
-  /** The statement that accepted it. */
+  /** The statement that accepted the amount. */
   readonly accepted: SaidAt
-  /** The usage for which it was accepted. */
+  /** The usage statement for which the amount was accepted. */
   readonly usage: SaidAt
   readonly final: 0 | 1
   readonly hold: Sid
@@ -42,12 +43,12 @@ export interface InvoiceLine {
   readonly contract: Sid
   /** The allocation that paid; '' when the amount is owed. */
   readonly grant: Sid | ''
-  /** Usage that no earlier line has. The first line for a usage has all of it. */
+  /** Usage not included in an earlier line. The first line for a claim includes all its usage. */
   readonly used: Usage
   readonly amount: Microcredits
 }
 
-/** A final usage: the end of one tranche, accepted or not. */
+/** The final usage of one tranche, whether accepted or not. */
 export interface InvoiceRun {
   readonly hold: HoldHistory
   readonly claim: Claim
@@ -67,7 +68,7 @@ export interface Invoice {
   readonly us: SiteName
   readonly them: SiteName
   readonly period: Period
-  /** `allocations`: the work that `us` did on allocations of `them`. Absent: their balance. */
+  /** `allocations`: work that `us` did on allocations of `them`. If absent, the pair's balance. */
   readonly account?: 'allocations'
   /** Positive when the other site owes us. */
   readonly openingBalance: Microcredits
@@ -77,7 +78,7 @@ export interface Invoice {
   readonly runs: readonly InvoiceRun[]
   readonly owedToUs: InvoiceSums
   readonly owedByUs: InvoiceSums
-  /** Open amounts at the end of the log, whatever the period: claimed, contested and held. */
+  /** Claimed, contested and reserved amounts at the end of the log, regardless of the period. */
   readonly open: readonly PairSums[]
 }
 
@@ -103,8 +104,8 @@ export function openInvoice({
   const runs: InvoiceRun[] = []
   const isOurs = (creditor: SiteName, debtor: SiteName): boolean =>
     (creditor === us && debtor === them) || (creditor === them && debtor === us)
-  const keep = <Item>(list: Item[], item: Item): void => {
-    // One more than the bound is enough to refuse.
+  const collect = <Item>(list: Item[], item: Item): void => {
+    // One item over the limit is enough to reject the invoice.
     if (list.length <= invoiceLinesMax) list.push(item)
   }
   const when = (at: number): 'before' | 'in' | 'after' =>
@@ -114,24 +115,24 @@ export function openInvoice({
       switch (event.kind) {
         case 'claimed':
           if (isOurs(event.hold.host, event.hold.home) && when(event.claim.said.at) === 'in') {
-            keep(runs, { hold: event.hold, claim: event.claim })
+            collect(runs, { hold: event.hold, claim: event.claim })
           }
           return
         case 'accepted': {
           const line = lineOf(event)
           if (!isOurs(line.creditor, line.debtor)) return
-          const place = when(line.accepted.at)
-          if (place === 'in') keep(lines, line)
-          if (place === 'before') openingBalance += signed(us, line.creditor, owedOf(line))
+          const timing = when(line.accepted.at)
+          if (timing === 'in') collect(lines, line)
+          if (timing === 'before') openingBalance += signed(us, line.creditor, owedOf(line))
           return
         }
         case 'settled': {
           const { kind: _, ...settled } = event
           if (!isOurs(settled.creditor, settled.debtor)) return
           if (settled.how === 'forgiven' && allocationPaymentOf(settled)) return
-          const place = when(settled.said.at)
-          if (place === 'in') keep(settlements, settled)
-          if (place === 'before') openingBalance -= signed(us, settled.creditor, settled.amount)
+          const timing = when(settled.said.at)
+          if (timing === 'in') collect(settlements, settled)
+          if (timing === 'before') openingBalance -= signed(us, settled.creditor, settled.amount)
           return
         }
         case 'ended':
@@ -183,7 +184,7 @@ function lineOf(event: Extract<HistoryEvent, { readonly kind: 'accepted' }>): In
   }
 }
 
-/** How much a line adds to the debt. */
+/** Returns the amount that a line adds to the debt. */
 function owedOf({ grant, amount }: InvoiceLine): bigint {
   return grant === '' ? amount : 0n
 }

@@ -1,8 +1,9 @@
-// Writes XML, and HTML that is well-formed XML, too. A document is a tree of plain values; only
-// `render` makes text of it.
-// Invariants: every text and attribute is escaped here and nowhere else; characters that XML does
-// not have, and those that steer the direction of a line, are replaced; names come from our own
-// code and are checked.
+// Generates XML, and HTML that is also well-formed XML. A document is a tree of plain values, which
+// only `render` serializes.
+//
+// Invariants: all text and attribute values are escaped here and nowhere else. Characters that are
+// invalid in XML and bidirectional control characters are replaced. Element and attribute names
+// come from our own code and are validated.
 
 import { printable } from '../base/printable.ts'
 
@@ -19,14 +20,14 @@ export function element(
   attributes: Readonly<Record<string, string | number | undefined>>,
   ...children: readonly (Markup | undefined)[]
 ): MarkupElement {
-  const kept: Record<string, string> = {}
+  const defined: Record<string, string> = {}
   for (const [key, value] of Object.entries(attributes)) {
-    if (value !== undefined) kept[key] = String(value)
+    if (value !== undefined) defined[key] = String(value)
   }
-  return { name, attributes: kept, children: children.filter((child) => child !== undefined) }
+  return { name, attributes: defined, children: children.filter((child) => child !== undefined) }
 }
 
-/** With a line for each element that holds elements; elements that hold text stay on one. */
+/** Serializes a tree. Nested elements are indented; elements that contain text stay on one line. */
 export function render(tree: MarkupElement): string {
   const parts: string[] = []
   write(tree, '', parts)
@@ -34,7 +35,7 @@ export function render(tree: MarkupElement): string {
 }
 
 const namePattern = /^[A-Za-z_][A-Za-z0-9_.-]*(:[A-Za-z_][A-Za-z0-9_.-]*)?$/
-/** HTML reads `<td/>` as a tag that was never closed; these alone have no end. */
+/** Only these elements may be self-closing, because HTML parses `<td/>` as an unclosed tag. */
 const voidElements: ReadonlySet<string> = new Set(['meta', 'br', 'hr', 'col'])
 
 function write({ name, attributes, children }: MarkupElement, indent: string, to: string[]): void {
@@ -47,7 +48,7 @@ function write({ name, attributes, children }: MarkupElement, indent: string, to
     return
   }
   to.push(`${open}>`)
-  // Between texts white space would be seen; between elements alone it is not.
+  // Whitespace is significant next to text, but not between elements.
   const isBlock = children.length > 0 && children.every((child) => typeof child !== 'string')
   if (isBlock) to.push('\n')
   for (const child of children) {
@@ -63,7 +64,7 @@ function inline(tree: MarkupElement): string {
 }
 
 function checked(name: string): string {
-  if (!namePattern.test(name)) throw new Error(`not a name of an element: ${name}`)
+  if (!namePattern.test(name)) throw new Error(`invalid element or attribute name: ${name}`)
   return name
 }
 

@@ -1,8 +1,9 @@
-// Finds debts that run in a circle (A owes B, B owes C, C owes A) and can be reduced by the
-// smallest of them, without a change in what any site owes in all. The result are proposals: for
-// each step of a circle, the site that owes offers a `settle` and the other agrees. Invariants:
-// what a site owes less what it is owed stays the same. No debt grows and none is new, so no credit
-// limit is exceeded. The same debts give the same proposals in any order.
+// Finds debt cycles (A owes B, B owes C, C owes A), which can be reduced by their smallest debt
+// without changing any site's net position. The result is a set of proposals: for each step of a
+// cycle, the debtor offers a `settle` and the creditor agrees.
+//
+// Invariants: each site's net position is unchanged. No debt grows or is created, so no credit
+// limit is exceeded. The proposals do not depend on the order of the input.
 
 import { assert } from '../base/assert.ts'
 import { sha256Hex } from '../base/crypto.ts'
@@ -10,27 +11,29 @@ import { encode } from '../base/encoding.ts'
 import { compareBytes, type SiteName } from '../base/ids.ts'
 import { microcredits, type Microcredits } from '../base/units.ts'
 
-/** What `debtor` owes `creditor` net; above 0. */
+/** The net amount that `debtor` owes `creditor`; always positive. */
 export interface Debt {
   readonly debtor: SiteName
   readonly creditor: SiteName
   readonly amount: Microcredits
 }
 
-/** A circle of debts: each site owes the next at least `amount`, and the last owes the first. */
+/** A debt cycle: each site owes the next at least `amount`, and the last owes the first. */
 export interface Circle {
-  /** Begins with the first name. */
+  /** Starts with the name that sorts first. */
   readonly sites: readonly SiteName[]
   readonly amount: Microcredits
-  /** The reference in all statements of the circle, so that people find them together. */
+  /**
+   * The payment reference shared by all statements of the cycle, so that users can correlate them.
+   */
   readonly reference: string
-  /** One for each pair: `debtor` offers to settle `amount` as payer, `creditor` agrees. */
+  /** One per pair: `debtor` offers to settle `amount` as payer, and `creditor` agrees. */
   readonly settlements: readonly Debt[]
 }
 
 export interface Netting {
   readonly circles: readonly Circle[]
-  /** The debts that remain when all circles are settled, sorted by names. */
+  /** The debts that remain after all cycles are settled, sorted by name. */
   readonly rest: readonly Debt[]
   /** The sum of all reductions. */
   readonly cleared: bigint
@@ -38,12 +41,12 @@ export interface Netting {
 
 type Debts = Map<SiteName, Map<SiteName, bigint>>
 
-/** Finds circles until there are none. Each removes one debt, so there are at most as many. */
+/** Cancels cycles until none remain. Each cycle removes a debt, which bounds their number. */
 export function findNetting(debts: readonly Debt[]): Netting {
   const owed = index(debts)
   const circles: Circle[] = []
-  for (let sites = findCircle(owed); sites; sites = findCircle(owed)) {
-    assert(circles.length < debts.length, 'each circle takes a debt away')
+  for (let sites = findCycle(owed); sites; sites = findCycle(owed)) {
+    assert(circles.length < debts.length, 'each cycle must remove a debt')
     const steps = sites.map((debtor, at) => ({
       debtor,
       creditor: sites?.[(at + 1) % sites.length] as SiteName,
@@ -51,14 +54,14 @@ export function findNetting(debts: readonly Debt[]): Netting {
     const amount = steps
       .map(({ debtor, creditor }) => owed.get(debtor)?.get(creditor) ?? 0n)
       .reduce((least, one) => (one < least ? one : least))
-    for (const { debtor, creditor } of steps) lessen(owed, debtor, creditor, amount)
-    circles.push(circleOf(sites, microcredits(amount)))
+    for (const { debtor, creditor } of steps) reduceDebt(owed, debtor, creditor, amount)
+    circles.push(cycleOf(sites, microcredits(amount)))
   }
   const rest = debtsIn(owed)
   return { circles, rest, cleared: sum(debts) - sum(rest) }
 }
 
-/** What the site is owed less what it owes. */
+/** Returns the site's net position: what it is owed minus what it owes. */
 export function positionOf(site: SiteName, debts: readonly Debt[]): bigint {
   return (
     sum(debts.filter(({ creditor }) => creditor === site)) -
@@ -69,8 +72,8 @@ export function positionOf(site: SiteName, debts: readonly Debt[]): bigint {
 function index(debts: readonly Debt[]): Debts {
   const owed: Debts = new Map()
   for (const { debtor, creditor, amount } of debts) {
-    assert(amount > 0n && debtor !== creditor, 'a debt is above 0, to another')
-    assert(!owed.get(creditor)?.has(debtor), 'debts of two sites are net')
+    assert(amount > 0n && debtor !== creditor, 'a debt must be positive and owed to another site')
+    assert(!owed.get(creditor)?.has(debtor), 'debts between two sites must be net')
     const to = owed.get(debtor) ?? new Map<SiteName, bigint>()
     to.set(creditor, (to.get(creditor) ?? 0n) + amount)
     owed.set(debtor, to)
@@ -82,8 +85,8 @@ function inOrder(sites: Iterable<SiteName>): SiteName[] {
   return [...sites].toSorted(compareBytes)
 }
 
-/** The first circle in order of names. Sites that lead to no circle are looked at only once. */
-function findCircle(owed: Debts): SiteName[] | undefined {
+/** Finds the first cycle in name order. Sites that lead to no cycle are visited only once. */
+function findCycle(owed: Debts): SiteName[] | undefined {
   const dead = new Set<SiteName>()
   for (const first of inOrder(owed.keys())) {
     const path: { readonly site: SiteName; readonly next: SiteName[] }[] = []
@@ -106,18 +109,18 @@ function findCircle(owed: Debts): SiteName[] | undefined {
   return undefined
 }
 
-function lessen(owed: Debts, debtor: SiteName, creditor: SiteName, amount: bigint): void {
+function reduceDebt(owed: Debts, debtor: SiteName, creditor: SiteName, amount: bigint): void {
   const to = owed.get(debtor)
   const left = (to?.get(creditor) ?? 0n) - amount
   if (left > 0n) to?.set(creditor, left)
   else to?.delete(creditor)
 }
 
-function circleOf(found: readonly SiteName[], amount: Microcredits): Circle {
+function cycleOf(found: readonly SiteName[], amount: Microcredits): Circle {
   const least = inOrder(found)[0] as SiteName
   const start = found.indexOf(least)
   const sites = [...found.slice(start), ...found.slice(0, start)]
-  // All sites must compute the same reference, so neither of its prefixes may change.
+  // All sites must compute the same reference, so neither prefix may change.
   const named = sha256Hex(`gridnode netting\n${encode([String(amount), ...sites])}`)
   return {
     sites,

@@ -1,20 +1,21 @@
-// The words of a price list: for whom a row is, what a full site asks, and when it has guests.
+// Formats the text of a price list: which tasks a row applies to, price multipliers, and when a
+// site accepts guest jobs.
 
 import { formatBytes, formatDuration } from '../base/units.ts'
 import { weekTime, type Zone } from '../rules/jobs/hours.ts'
 
-/** Whose tasks a row is for, and of which size. What is left out does not matter. */
+/** The homes and task sizes to which a row applies. An omitted field matches any task. */
 export interface PriceTerms {
-  /** Empty: all sites. */
+  /** An empty list matches all sites. */
   readonly homes: readonly string[]
-  /** Only for tasks with graphics processors, or only for others; left out: both. */
+  /** Matches only tasks with GPUs, or only tasks without; both if omitted. */
   readonly gpus?: boolean
   readonly memoryMibMin?: number
   readonly memoryMibMax?: number
   readonly coresMin?: number
   readonly coresMax?: number
   readonly walltimeSecondsMax?: number
-  /** Only for tasks whose whole walltime lies in the hours of the row. */
+  /** Matches only tasks whose entire walltime is within the row's hours. */
   readonly wholeWalltime?: boolean
 }
 
@@ -26,7 +27,7 @@ export function whoseText(row: PriceTerms): string {
   if (row.walltimeSecondsMax !== undefined) {
     parts.push(`up to ${formatDuration(row.walltimeSecondsMax)}`)
   }
-  if (row.wholeWalltime) parts.push('whole walltime in hours')
+  if (row.wholeWalltime) parts.push('entire walltime within hours')
   return parts.filter((part) => part !== '').join(', ') || 'all'
 }
 
@@ -36,7 +37,10 @@ interface Guests {
   readonly cores?: number
 }
 
-/** `guests from sat 00:00 until mon 00:00, on at most 64 cores`; '' where nothing limits them. */
+/**
+ * Returns text such as `guests from sat 00:00 until mon 00:00 on at most 64 cores`, or '' if guest
+ * jobs are not restricted.
+ */
 export function guestsText({
   guests,
   epochMs,
@@ -51,17 +55,17 @@ export function guestsText({
   const { fromEpochMs, untilEpochMs, cores } = guests
   const from = fromEpochMs > epochMs ? ` from ${timeText(fromEpochMs, zone)}` : ''
   const until = untilEpochMs === undefined ? '' : ` until ${timeText(untilEpochMs, zone)}`
-  const most = cores === undefined ? '' : ` on at most ${coresText(cores)}`
-  return `guests${from}${until}${most}`
+  const coreLimit = cores === undefined ? '' : ` on at most ${coresText(cores)}`
+  return `guests${from}${until}${coreLimit}`
 }
 
-/** `sat 14:05`, by the clock of the site */
+/** Formats a time as `sat 14:05`, in the site's time zone. */
 export function timeText(epochMs: number, zone: Zone): string {
   const { day, time } = weekTime(epochMs, zone)
   return `${day} ${time}`
 }
 
-/** `2.0x`, `1.25x` */
+/** Formats a multiplier as `2.0x` or `1.25x`. */
 export function timesText(permille: number): string {
   const digits = String(permille % 1_000)
     .padStart(3, '0')
@@ -69,14 +73,14 @@ export function timesText(permille: number): string {
   return `${Math.floor(permille / 1_000)}.${digits}x`
 }
 
-/** `2 GiB up`, `up to 8 GiB`, `2 GiB to 8 GiB`; '' for any size. */
+/** Returns `2 GiB or more`, `up to 8 GiB` or `2 GiB to 8 GiB`; '' for any size. */
 function rangeText(
-  least: number | undefined,
-  most: number | undefined,
-  text: (figure: number) => string,
+  min: number | undefined,
+  max: number | undefined,
+  text: (value: number) => string,
 ): string {
-  if (least === undefined) return most === undefined ? '' : `up to ${text(most)}`
-  return most === undefined ? `${text(least)} up` : `${text(least)} to ${text(most)}`
+  if (min === undefined) return max === undefined ? '' : `up to ${text(max)}`
+  return max === undefined ? `${text(min)} or more` : `${text(min)} to ${text(max)}`
 }
 
 function mib(count: number): string {

@@ -1,9 +1,9 @@
-// A report as a file for spreadsheets: the rows of the answer, without one for the total.
+// Formats a usage report as CSV for spreadsheets, without a row for the total.
 
 import { decimalCredits } from '../base/units.ts'
 import { csvText, type Cell, type CsvForm } from './csv.ts'
 
-/** As the local API sends it: amounts are decimal strings of microcredits. */
+/** A report as the local API returns it. Amounts are decimal strings of microcredits. */
 export interface SentReport {
   readonly by: readonly string[]
   readonly rows: readonly {

@@ -1,8 +1,8 @@
-// Figures of a report that are worked out of its sums, as people read them.
+// Formats the values that are derived from the totals of a usage report.
 
 import { formatDuration } from '../base/units.ts'
 
-/** As the local API sends them. */
+/** Totals as the local API returns them. */
 interface Sums {
   readonly tasks: number
   readonly cpuSeconds?: number
@@ -10,12 +10,12 @@ interface Sums {
   readonly waitedSeconds?: number
 }
 
-/** Which part of its cores the processor time of the tasks has filled, where that is known. */
+/** Formats CPU efficiency: CPU time as a percentage of allocated core time, if measured. */
 export function usedText({ cpuSeconds = 0, measuredSeconds = 0 }: Sums): string {
   return measuredSeconds === 0 ? '-' : `${Math.round((cpuSeconds * 100) / measuredSeconds)} %`
 }
 
-/** Of a task, on average. */
+/** Formats the average wait time per task. */
 export function waitText({ tasks, waitedSeconds }: Sums): string {
   if (tasks === 0 || waitedSeconds === undefined) return '-'
   const seconds = Math.round(waitedSeconds / tasks)

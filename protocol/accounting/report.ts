@@ -1,5 +1,5 @@
-// Sums the usage of months into the rows of a report. Amounts are never rounded here, so a report
-// by month and site has the amounts of the invoices.
+// Aggregates monthly usage into the rows of a report. Amounts are never rounded here, so a report
+// by month and site matches the invoices.
 
 import { compareBytes } from '../base/ids.ts'
 import { monthAfter } from '../base/months.ts'
@@ -7,10 +7,10 @@ import { ok, refuse, type Outcome } from '../base/outcome.ts'
 import { addDetails, joinTimes, type RunTimes, type UsageDetails } from '../rules/jobs/run.ts'
 import { isSameProject, projectKey } from '../rules/jobs/users/project-name.ts'
 
-/** By which a report can be split, in the order of its columns. */
+/** The columns by which a report can be grouped, in output order. */
 export const reportColumns = ['month', 'home', 'site', 'user', 'project', 'queue'] as const
 export type ReportColumn = (typeof reportColumns)[number]
-/** What can be asked for. A job brings its columns along. */
+/** The groupings that can be requested. Grouping by job adds the job's own columns. */
 export const reportGroups = [...reportColumns, 'job'] as const
 const ofJob = ['job', 'name', 'project', 'site'] as const
 const withJob = ['month', 'home', 'user', 'queue', ...ofJob] as const
@@ -32,15 +32,15 @@ export type MonthOfUsage = Readonly<Record<ReportColumn, string>> &
   Omit<ReportSums, 'jobs'> & {
     /** Absent in old records. */
     readonly jobs?: number
-    /** Of what one job has used; absent in sums of many. */
+    /** Set in the record of a single job; absent in aggregates. */
     readonly job?: string
     readonly name?: string
     readonly ran?: RunTimes
   }
 
 /**
- * own: jobs of this site's users, wherever they ran; others: jobs of other sites that ran here;
- * here: all that ran here.
+ * `own`: jobs of this site's users, wherever they ran. `others`: jobs of other sites that ran here.
+ * `here`: all jobs that ran here.
  */
 export const reportScopes = ['own', 'others', 'here'] as const
 export type ReportScope = (typeof reportScopes)[number]
@@ -48,22 +48,24 @@ export type ReportScope = (typeof reportScopes)[number]
 export interface ReportQuestion {
   readonly us: string
   readonly scope: ReportScope
-  /** `2026-03`; both months are included. */
+  /** A month such as `2026-03`. Both `from` and `until` are inclusive. */
   readonly from: string
   readonly until: string
   readonly by: readonly SplitColumn[]
-  /** Configured projects, whose spelling the rows use. Others get their first spelling. */
+  /**
+   * Configured projects, whose spelling the rows use. Other projects use the first spelling seen.
+   */
   readonly projects?: Iterable<string> | undefined
-  /** Only what has these values. */
+  /** Restricts the report to records with these values. */
   readonly only: { readonly [column in ReportColumn]?: string | undefined }
-  /** The first and the last month that the books know; absent: those with use. */
+  /** The first and last month on record. If absent, the months with usage determine the range. */
   readonly known?: { readonly from: string; readonly until: string } | undefined
 }
 
 export interface ReportRow extends ReportSums {
-  /** The values of the columns that were asked for, in their order. */
+  /** The values of the requested columns, in column order. */
   readonly of: readonly string[]
-  /** By job, where it is known. */
+  /** Run times, if known, in a report by job. */
   readonly ran?: RunTimes
 }
 
@@ -73,7 +75,7 @@ export interface Report {
   readonly total: ReportSums
 }
 
-/** Nobody would read more. Fewer columns or a shorter period have fewer rows. */
+/** Maximum number of rows. Fewer columns or a shorter period yield fewer rows. */
 export const reportRowsMax = 10_000
 
 export interface TooManyRows {
@@ -81,9 +83,9 @@ export interface TooManyRows {
   readonly max: number
 }
 
-const nothing: ReportSums = { tasks: 0, failed: 0, core_s: 0, gib_s: 0, amount: 0n, jobs: 0 }
+const zeroSums: ReportSums = { tasks: 0, failed: 0, core_s: 0, gib_s: 0, amount: 0n, jobs: 0 }
 
-/** Reads a list of `reportGroups`. Undefined: something else is in it. */
+/** Parses a comma-separated list of `reportGroups`. Returns undefined if it is invalid. */
 export function parseSplit(text: string): readonly SplitColumn[] | undefined {
   const named = text.split(',')
   const known = reportGroups.filter((group) => named.includes(group))
@@ -98,35 +100,35 @@ function isOneOf(all: readonly string[], one: string): boolean {
 }
 
 /**
- * A group that was used in one month has a row for each: a month without use is not left out. Jobs
- * have rows where they were used, the dearest first.
+ * Builds a report. When grouping by month, a group with any usage gets a row for every month,
+ * including idle ones. Jobs get rows only where they have usage, most expensive first.
  */
 export function reportOf(
   records: Iterable<MonthOfUsage>,
-  asked: ReportQuestion,
+  query: ReportQuestion,
 ): Outcome<Report, TooManyRows> {
-  const isByJob = asked.by.includes('job')
-  const by = (isByJob ? withJob : reportColumns).filter((column) => asked.by.includes(column))
+  const isByJob = query.by.includes('job')
+  const by = (isByJob ? withJob : reportColumns).filter((column) => query.by.includes(column))
   const groups = new Map<string, ReportRow>()
   const months = new Set<string>()
-  const spellings = new Map([...(asked.projects ?? [])].map((name) => [projectKey(name), name]))
-  let total = nothing
+  const spellings = new Map([...(query.projects ?? [])].map((name) => [projectKey(name), name]))
+  let total = zeroSums
   for (const record of records) {
-    if (!isMeant(record, asked)) continue
+    if (!matchesQuery(record, query)) continue
     const project = spellings.get(projectKey(record.project)) ?? record.project
     spellings.set(projectKey(project), project)
     const of = by.map((column) => (column === 'project' ? project : (record[column] ?? '')))
     const key = JSON.stringify(of)
     const known = groups.get(key)
     const ran = isByJob ? joinTimes(known?.ran, record.ran) : undefined
-    groups.set(key, { of, ...added(known ?? nothing, record), ...(ran && { ran }) })
+    groups.set(key, { of, ...added(known ?? zeroSums, record), ...(ran && { ran }) })
     months.add(record.month)
     total = added(total, record)
   }
-  const { known } = asked
+  const { known } = query
   if (known) {
-    const first = asked.from > known.from ? asked.from : known.from
-    const last = asked.until < known.until ? asked.until : known.until
+    const first = query.from > known.from ? query.from : known.from
+    const last = query.until < known.until ? query.until : known.until
     if (first <= last) months.add(first).add(last)
   }
   if (by[0] === 'month' && !isByJob) addIdleMonths(groups, months, by.length === 1)
@@ -138,17 +140,22 @@ export function reportOf(
   return ok({ by, rows, total })
 }
 
-function isMeant(record: MonthOfUsage, { us, scope, from, until, only }: ReportQuestion): boolean {
+function matchesQuery(
+  record: MonthOfUsage,
+  { us, scope, from, until, only }: ReportQuestion,
+): boolean {
   if (record.month < from || record.month > until) return false
   const isOurs = record.home === us
   if (scope === 'own' ? !isOurs : record.site !== us || (scope === 'others' && isOurs)) return false
   return reportColumns.every((column) => {
-    const wanted = only[column] ?? record[column]
-    return column === 'project' ? isSameProject(wanted, record.project) : wanted === record[column]
+    const required = only[column] ?? record[column]
+    return column === 'project'
+      ? isSameProject(required, record.project)
+      : required === record[column]
   })
 }
 
-/** What `all` has and `part` has not. Undefined: nothing. */
+/** Subtracts `part` from `all`. Returns undefined if nothing remains. */
 export function restOf(all: ReportSums, part: ReportSums): ReportSums | undefined {
   const over = (name: 'tasks' | 'failed' | 'core_s' | 'gib_s' | 'jobs'): number =>
     Math.max(0, all[name] - part[name])
@@ -195,7 +202,7 @@ function addIdleMonths(
       if (groups.size > reportRowsMax) return
       const of = [month, ...rest]
       const key = JSON.stringify(of)
-      if (!groups.has(key)) groups.set(key, { of, ...nothing })
+      if (!groups.has(key)) groups.set(key, { of, ...zeroSums })
     }
   }
 }

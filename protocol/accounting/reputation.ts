@@ -1,10 +1,11 @@
-// Computes a site's reputation for one observer, from signed statements alone and in integers. So
-// everybody with the same logs gets the same result. A counterparty counts for at most the credit
-// that the observer gives it: invented sites have none, and a score that is the same for all could
-// not withstand them (Cheng and Friedman 2005). The score is the expectation of a beta distribution
-// (Jøsang and Ismail 2002) weighted by value: (R + m) / (R + S + 2m). Invariants: without evidence
-// the score is 500. Each counterparty changes R and S by at most the observer's credit to it. With
-// time everything only counts less.
+// Computes a site's reputation for one observer, using only signed statements and integer
+// arithmetic, so the same logs always give the same result. A counterparty's weight is capped by
+// the credit that the observer grants it. Sybil sites have no credit, whereas a global score could
+// not resist them (Cheng and Friedman 2005). The score is the mean of a beta distribution (Jøsang
+// and Ismail 2002) weighted by value: (R + m) / (R + S + 2m).
+//
+// Invariants: without evidence the score is 500. Each counterparty changes R and S by at most the
+// observer's credit to it. Weights only decay over time.
 
 import { compareBytes, type SiteName } from '../base/ids.ts'
 import { microcredits, type Microcredits } from '../base/units.ts'
@@ -12,29 +13,29 @@ import { holdWeightMax, scoreOf, weighByAge, type Weights } from '../rules/marke
 import type { SaidAt } from './history.ts'
 import { countsAs, type HoldOutcome } from './hold-outcomes.ts'
 
-/** The newest entries, which are shown with a score. Further ones are counted. */
+/** Maximum number of entries returned with a score, newest first. The rest are only counted. */
 export const entriesToldMax = 1_000
 
 export interface ReputationTerms {
   readonly observer: SiteName
   readonly subject: SiteName
-  /** The time up to which ages are counted. Anything later has age 0. */
+  /** The reference time for ages. Later outcomes have age 0. */
   readonly asOfEpochMs: number
-  /** The credit limit that the observer gives a site; 0 for none. */
+  /** Returns the credit limit that the observer grants a site; 0 for none. */
   readonly credit: (site: SiteName) => Microcredits
 }
 
 export interface CounterpartyWeights {
   readonly site: SiteName
-  /** Undefined for the observer itself, whose own experience is bounded only for each hold. */
+  /** Undefined for the observer itself, whose own experience is capped only per hold. */
   readonly credit: Microcredits | undefined
-  /** Weights by age, before the bound. */
+  /** Age-weighted totals, before the cap. */
   readonly weighed: Weights
-  /** The part that counts in R and S. */
+  /** The part that contributes to R and S. */
   readonly counted: Weights
 }
 
-/** An outcome, and what it weighs with its age. */
+/** An outcome with its age-adjusted weight. */
 export interface WeighedOutcome extends HoldOutcome {
   readonly weight: Microcredits
 }
@@ -47,26 +48,29 @@ export interface Reputation {
   readonly scorePermille: number
   /** R and S. */
   readonly total: Weights
-  /** In order of names. */
+  /** Sorted by name. */
   readonly counterparties: readonly CounterpartyWeights[]
   /** Newest first. */
   readonly entries: readonly WeighedOutcome[]
   readonly entriesMore: number
   /** The observer's own evidence against the subject; any makes the score 0. */
   readonly evidence: readonly SaidAt[]
-  /** The site has not answered a question that an honest site answers; this halves the score. */
+  /**
+   * The site has failed to respond to a challenge that an honest site always meets. This halves the
+   * score.
+   */
   readonly challenged: boolean
 }
 
 export interface Score {
-  /** Ignores outcomes of other sites. Each hold must come from one log only. */
+  /** Adds an outcome, ignoring those of other sites. Each hold must come from only one log. */
   add(outcome: HoldOutcome): void
-  /** Adds a proof that the observer has checked and logged. */
-  accuse(said: SaidAt): void
+  /** Adds a proof of misbehavior that the observer has verified and logged. */
+  accuse(ref: SaidAt): void
   result(options?: { readonly challenged?: boolean }): Reputation
 }
 
-/** Collects the outcomes of a site. Memory grows only with its counterparties. */
+/** Accumulates the outcomes of a site. Memory use grows only with the number of counterparties. */
 export function openScore(terms: ReputationTerms): Score {
   const sums = new Map<SiteName, { kept: bigint; failed: bigint }>()
   const holds = openHoldBound()
@@ -87,7 +91,7 @@ export function openScore(terms: ReputationTerms): Score {
       entries.push({ ...outcome, weight })
       if (entries.length >= 2 * entriesToldMax) entries = newest(entries)
     },
-    accuse: (said) => void evidence.push(said),
+    accuse: (ref) => void evidence.push(ref),
     result({ challenged = false } = {}) {
       const counterparties = [...sums]
         .toSorted(([a], [b]) => compareBytes(a, b))
@@ -96,7 +100,7 @@ export function openScore(terms: ReputationTerms): Score {
         kept: sumOf(counterparties.map(({ counted }) => counted.kept)),
         failed: sumOf(counterparties.map(({ counted }) => counted.failed)),
       }
-      const told = newest(entries)
+      const shown = newest(entries)
       return {
         observer: terms.observer,
         subject: terms.subject,
@@ -104,8 +108,8 @@ export function openScore(terms: ReputationTerms): Score {
         scorePermille: evidence.length > 0 ? 0 : scoreOf(total, challenged),
         total,
         counterparties,
-        entries: told,
-        entriesMore: count - told.length,
+        entries: shown,
+        entriesMore: count - shown.length,
         evidence,
         challenged,
       }
@@ -113,11 +117,11 @@ export function openScore(terms: ReputationTerms): Score {
   }
 }
 
-/** Bounds what one hold counts, which may have several outcomes. */
+/** Caps the total weight of one hold, which may have several outcomes. */
 function openHoldBound(): {
   bound(outcome: HoldOutcome, counts: 'kept' | 'failed'): bigint
 } {
-  // All outcomes of a hold follow one another, at its end.
+  // The outcomes of a hold arrive consecutively, when it ends.
   let hold = ''
   let left = { kept: 0n, failed: 0n }
   return {

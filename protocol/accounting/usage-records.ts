@@ -1,8 +1,8 @@
-// Usage as OGF Usage Records 2.0 (GFD.204) or as records for APEL: of each final usage, as the
-// ledger has it, and of what each job of our users has used at a site in a month.
-// CpuDuration is the core time that was set apart, not what processes consumed. WallDuration is
-// that time by core, and not more than lies between StartTime and EndTime: tasks may have run side
-// by side. Processors then covers the tasks that must have run at the same time.
+// Exports usage as OGF Usage Records 2.0 (GFD.204) or as APEL records: one per final usage in the
+// ledger, or one per local user's job, site and month. CpuDuration is the allocated core time, not
+// the time that processes consumed. WallDuration is that time per core, capped at the interval from
+// StartTime to EndTime because tasks may have run concurrently. Processors then includes the tasks
+// that must have overlapped.
 
 import { sha256Hex } from '../base/crypto.ts'
 import { encode } from '../base/encoding.ts'
@@ -20,7 +20,7 @@ const computeRecordNamespace = 'http://eu-emi.eu/namespaces/2012/11/computerecor
 
 export type RecordFormat = 'ur' | 'apel'
 
-/** A final usage. Its statement names the record: whoever gets it twice knows it. */
+/** A final usage. Its statement id identifies the record, so recipients can detect duplicates. */
 export interface UsageFacts {
   readonly host: string
   readonly home: string
@@ -32,7 +32,7 @@ export interface UsageFacts {
   readonly claimedEpochMs: number
   readonly used: Usage
   readonly amount: Microcredits
-  /** How many of its tasks failed. The ledger does not record that. */
+  /** The number of failed tasks, which the ledger does not record. */
   readonly failed?: number
 }
 
@@ -51,7 +51,7 @@ export function factsOfRun({ hold, claim }: InvoiceRun): UsageFacts {
   }
 }
 
-/** What a job has used and cost at a site in a month, as its home knows. */
+/** The usage and cost of a job at one site in one month, as recorded by its home. */
 export interface JobFacts {
   readonly month: string
   readonly home: string
@@ -65,13 +65,13 @@ export interface JobFacts {
   readonly failed: number
   readonly coreSeconds: number
   readonly amount: bigint
-  /** Undefined: it was some time in that month. */
+  /** If undefined, only the month is known. */
   readonly ran: RunTimes | undefined
 }
 
-/** Of final usages. Users are not on the ledger: the subject is the home. */
+/** Formats records for final usages. The ledger contains no users, so the subject is the home. */
 export function usageRecords(usages: readonly UsageFacts[], format: RecordFormat = 'ur'): string {
-  return written(
+  return renderRecords(
     format,
     usages.map((facts) => ({
       id: `${facts.host}/usage/${facts.usage}`,
@@ -81,7 +81,7 @@ export function usageRecords(usages: readonly UsageFacts[], format: RecordFormat
       coreSeconds: facts.used.core_s,
       cores: facts.cores,
       amount: facts.amount,
-      // All runs lie between these, by the host's clock.
+      // All runs are within this interval, according to the host's clock.
       startedEpochMs: facts.heldEpochMs,
       endedEpochMs: facts.claimedEpochMs,
       job: jobIdOf(facts.job as Sid),
@@ -91,13 +91,16 @@ export function usageRecords(usages: readonly UsageFacts[], format: RecordFormat
   )
 }
 
-/** A later record of the same month and job has the same identity, and counts instead. */
+/**
+ * Formats records for jobs. A later record for the same month and job has the same id, and
+ * supersedes the earlier one.
+ */
 export function jobRecords(
   jobs: readonly JobFacts[],
   nowEpochMs: number,
   format: RecordFormat = 'ur',
 ): string {
-  return written(
+  return renderRecords(
     format,
     jobs.map((facts) => {
       const { month, home, site: host, user, project, queue, job, name, tasks, failed } = facts
@@ -129,7 +132,7 @@ function statusOf(tasks: number, failed: number): 'completed' | 'failed' {
   return tasks > 0 && failed >= tasks ? 'failed' : 'completed'
 }
 
-/** What stands in a record. Texts that are empty or absent have no element. */
+/** The contents of a record. Empty or absent strings produce no element. */
 interface RecordFacts extends RunTimes {
   readonly id: string
   readonly createdEpochMs: number
@@ -146,14 +149,14 @@ interface RecordFacts extends RunTimes {
   readonly status: 'completed' | 'failed' | undefined
 }
 
-function written(format: RecordFormat, records: readonly RecordFacts[]): string {
+function renderRecords(format: RecordFormat, records: readonly RecordFacts[]): string {
   const [namespace, write] =
     format === 'apel' ? [computeRecordNamespace, apelRecordOf] : [usageRecordNamespace, recordOf]
   const root = element('urf:UsageRecords', { 'xmlns:urf': namespace }, ...records.map(write))
   return `<?xml version="1.0" encoding="UTF-8"?>\n${render(root)}`
 }
 
-/** CPU time never exceeds wall time times processors. */
+/** Derives wall time and processor count so that CPU time never exceeds their product. */
 function extentOf({ coreSeconds, cores, startedEpochMs, endedEpochMs }: RecordFacts): {
   readonly wallSeconds: number
   readonly processors: number
@@ -165,8 +168,8 @@ function extentOf({ coreSeconds, cores, startedEpochMs, endedEpochMs }: RecordFa
 }
 
 /**
- * An EMI Compute Accounting Record. APEL's text messages are no alternative: its loader rejects
- * them without a benchmark score, which gridnode does not know.
+ * Creates an EMI Compute Accounting Record. APEL's text messages cannot be used: its loader rejects
+ * them without a benchmark score, which gridnode does not have.
  */
 function apelRecordOf(facts: RecordFacts): MarkupElement {
   const { home, host, user = '', job, project = '' } = facts
@@ -259,7 +262,7 @@ function named(name: string, text: string | undefined): MarkupElement | undefine
   return text ? element(name, {}, text) : undefined
 }
 
-/** xsd:duration */
+/** Formats seconds as an xsd:duration. */
 function seconds(count: number): string {
   return `PT${count}S`
 }

@@ -1,4 +1,4 @@
-// Reads the entries of an exported log in order, bundle by bundle, and one bundle ahead.
+// Reads the entries of an exported log in order, one bundle at a time, prefetching the next.
 
 import { limits } from '../../base/limits.ts'
 import { decodeBundle, tilePath, tileWidth } from '../../base/tiles.ts'
@@ -9,16 +9,16 @@ export type Bundle =
       readonly kind: 'entries'
       /** The index of the first entry. */
       readonly index: number
-      /** The bytes of the whole bundle. The entries are parts of them. */
+      /** The bytes of the entire bundle. The entries are views into them. */
       readonly bytes: Uint8Array
       readonly entries: readonly Uint8Array[]
     }
-  /** The entries from `index` on cannot be read. */
+  /** The entries starting at `index` cannot be read. */
   | { readonly kind: 'unreadable'; readonly index: number; readonly detail: string }
 
 const bundleBytesMax = tileWidth * (2 + limits.statementBytes)
 
-/** The entries of a log of `size`, up to the first bundle that cannot be read. */
+/** Yields the bundles of a log with `size` entries, and stops at the first unreadable one. */
 export async function* bundlesOf(
   files: LogFiles,
   size: number,
@@ -31,7 +31,7 @@ export async function* bundlesOf(
       index + tileWidth < size && bundle.kind === 'entries'
         ? readBundle(files, size, index + tileWidth)
         : undefined
-    // A caller that stops early does not wait for it.
+    // Avoid an unhandled rejection if the caller stops early.
     next?.catch(() => undefined)
     yield bundle
   }

@@ -1,15 +1,15 @@
-// Reads a file of private documents, one on each line (rules/audit/documents.ts). A byte order
-// mark, the line ends of Windows and empty lines are passed over: such files are sent by mail.
+// Reads a file of private documents, one per line (rules/audit/documents.ts). A byte order mark,
+// Windows line endings and empty lines are ignored, because such files are sent by email.
 //
-// Invariant: the length of a line is bounded.
+// Invariant: the line length is bounded.
 
 import { fromUtf8 } from '../../base/encoding.ts'
 import { documentBytesMax, readDocument, type ReadDocument } from '../../rules/audit/documents.ts'
 
 export interface DocumentLine {
-  /** From 1 on. */
+  /** The line number, starting at 1. */
   readonly number: number
-  /** '' when it is none. */
+  /** '' if the line is too long or is not valid UTF-8. */
   readonly text: string
   readonly read: ReadDocument | { readonly detail: string }
 }
@@ -25,12 +25,12 @@ export async function* documentLines(
     const text = bytes && fromUtf8(bytes)?.trim()
     if (text === '') continue
     const read = text === undefined ? undefined : readDocument(text)
-    const detail = bytes ? 'it is not UTF-8' : `it is longer than ${documentBytesMax} bytes`
+    const detail = bytes ? 'it is not valid UTF-8' : `it is longer than ${documentBytesMax} bytes`
     yield { number, text: text ?? '', read: read?.ok ? read.value : (read?.refusal ?? { detail }) }
   }
 }
 
-/** The lines of a file without their newlines; undefined for one that is too long. */
+/** Yields the lines of a file without newlines, or undefined for a line that is too long. */
 async function* linesOf(
   file: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array | undefined, undefined> {

@@ -1,8 +1,8 @@
-// Checks that a log has had every head that was ever shown (I9): the checkpoints of its other
-// exports, and the heads that other sites wrote into their own logs.
+// Verifies that a log is consistent with every head that was ever published for it (I9): the
+// checkpoints of its other exports, and the heads that other sites recorded in their own logs.
 //
 // The log of a later epoch continues the earlier one up to its genesis. Heads of the earlier epoch
-// beyond that point were lost in a restore. They are reported, but are no fault.
+// beyond that point were lost in a restore. They are reported as notes, not as findings.
 
 import { fromHex, sameBytes } from '../../base/crypto.ts'
 import type { Finding, LogSummary } from '../../rules/audit/replay.ts'
@@ -15,10 +15,7 @@ export interface KnownHead {
   readonly origin: string
   readonly size: number
   readonly root: Uint8Array
-  /**
-   * The source of the head: entry `index` in another site's log; undefined: the log's own
-   * signature.
-   */
+  /** The entry in another site's log that recorded the head; undefined for a signed checkpoint. */
   readonly by: { readonly log: LogSummary; readonly index: number } | undefined
 }
 
@@ -30,11 +27,11 @@ export interface AuditedLog {
 export interface HeadsReport {
   readonly findings: readonly Finding[]
   readonly notes: readonly string[]
-  /** How many heads were compared. */
+  /** The number of heads that were compared. */
   readonly compared: number
 }
 
-/** `logs` has each site's newest export, `heads` those of all given exports. */
+/** `logs` contains the newest export of each site; `heads` contains the heads of all exports. */
 export async function checkKnownHeads(
   logs: readonly AuditedLog[],
   heads: readonly LogHead[],
@@ -57,10 +54,10 @@ export async function checkKnownHeads(
   for (const { files, summary } of logs) {
     const tree = openTreeFiles(files, summary.size)
     for (const head of known) {
-      const bound = sizeUnder(head.origin, summary)
-      if (bound === undefined || head.size === 0) continue
+      const sharedSize = sizeUnder(head.origin, summary)
+      if (sharedSize === undefined || head.size === 0) continue
       signal?.throwIfAborted()
-      if (head.size > bound) {
+      if (head.size > sharedSize) {
         notes.add(beyond(head, summary))
         continue
       }
@@ -74,8 +71,8 @@ export async function checkKnownHeads(
 }
 
 /**
- * The size up to which the log with that `origin` is a part of this log. Undefined when it is
- * another log.
+ * Returns the size up to which the log named `origin` is a prefix of this log, or undefined if it
+ * is an unrelated log.
  */
 function sizeUnder(origin: string, log: LogSummary): number | undefined {
   for (let epoch = 1; epoch <= log.epoch; epoch++) {
@@ -86,20 +83,20 @@ function sizeUnder(origin: string, log: LogSummary): number | undefined {
 }
 
 function beyond({ origin, size, by }: KnownHead, log: LogSummary): string {
-  const whose = by ? `${by.log.site} has seen` : 'there is an export with'
+  const source = by ? `${by.log.site} has seen` : 'another export has'
   return origin === logOrigin(log.site, log.federation, log.epoch)
-    ? `${whose} a newer head of ${log.site}, of ${size} entries: export that ledger again`
-    : `${whose} a head of ${origin} of ${size} entries; what went beyond the next epoch's genesis ` +
-        'was lost in a restore'
+    ? `${source} a newer head of ${log.site}, with ${size} entries; export that ledger again`
+    : `${source} a head of ${origin} with ${size} entries; the entries beyond the next epoch's ` +
+        'genesis were lost in a restore'
 }
 
 function fork({ origin, size, by }: KnownHead, log: LogSummary): Finding {
   if (!by) {
-    const detail = `another signed checkpoint of ${size} entries has another root: a fork`
+    const detail = `fork detected: another signed checkpoint of ${size} entries has a different root`
     return { site: log.site, index: undefined, rule: 'I9', detail }
   }
   const detail =
-    `names a head of ${origin} of ${size} entries that this log has never had: one of ` +
-    'the two sites is wrong, and the signed checkpoint shows which'
+    `records a head of ${origin} with ${size} entries that does not match that log; the signed ` +
+    'checkpoint shows which of the two sites is wrong'
   return { site: by.log.site, index: by.index, rule: 'I9', detail }
 }

@@ -1,7 +1,7 @@
-// Remembers signatures that were valid, so that a note in several logs is checked once.
+// Caches valid signatures, so that a note that appears in several logs is verified only once.
 //
-// Invariants: memory is fixed at the start. A signature that does not fit is checked again. A
-// fingerprint is the SHA-256 of key, text and signature, so no other note can pass for it.
+// Invariants: the cache has a fixed size; once it is full, further signatures are verified each
+// time. A fingerprint is the SHA-256 of key, text and signature, so no other note can match it.
 
 import { sha256 } from '../../base/crypto.ts'
 import type { Sid } from '../../base/ids.ts'
@@ -20,7 +20,7 @@ const hashBytes = 32
 const sidDigits = 64
 const slotsMax = 1 << 20
 
-/** Has room for about so many; at most 32 MiB. */
+/** Creates a cache for about `expected` signatures, using at most 32 MiB. */
 export function openKnownNotes(expected: number): KnownNotes {
   let slots = 1_024
   while (slots < slotsMax && slots < expected * 2) slots *= 2
@@ -28,7 +28,7 @@ export function openKnownNotes(expected: number): KnownNotes {
   const used = new Uint8Array(slots)
   const full = slots - slots / 4
   let size = 0
-  /** The place where it is, or would be. */
+  /** Returns the slot that contains the fingerprint, or the free slot for it. */
   const slotOf = (fingerprint: Uint8Array): number => {
     let slot = Buffer.from(fingerprint.buffer, fingerprint.byteOffset, 4).readUInt32LE() % slots
     while (used[slot] === 1) {

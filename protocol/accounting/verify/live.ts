@@ -1,40 +1,41 @@
-// Ledgers that are read while they are written have heads of different moments. One that was read
-// earlier lacks what others have been told since, and that is no fault.
+// Verifies live ledgers, whose heads are read at different times. A ledger that was read earlier
+// may lack statements that other sites have since received, which is not an error.
 
 import type { VerifyReport } from './verify.ts'
 
 type Finding = VerifyReport['findings'][number]
 
-/** That the log of a site lacks what another site holds of it. */
-const isLack = ({ index, rule }: Finding): boolean => index === undefined && rule === 'I3'
+/** Matches a finding that a site's log lacks statements that another site has from it. */
+const isMissingStatement = ({ index, rule }: Finding): boolean =>
+  index === undefined && rule === 'I3'
 
-/** Leaves out what the logs of such sites lack, because their heads are the older ones. */
+/** Drops the findings of missing statements for sites whose heads were read earlier. */
 export function withoutNewer(
   report: VerifyReport,
   isOlder: (site: string) => boolean,
 ): VerifyReport {
-  const findings = report.findings.filter((one) => !isLack(one) || !isOlder(one.site))
-  const left = report.findings.length - findings.length
-  if (left === 0) return report
+  const findings = report.findings.filter((one) => !isMissingStatement(one) || !isOlder(one.site))
+  const skipped = report.findings.length - findings.length
+  if (skipped === 0) return report
   const clean = findings.length + report.findingsMore === 0 && report.verdict === 'broken'
   const verdict = clean ? (report.unusable.length > 0 ? 'unusable' : 'holds') : report.verdict
-  const comparisons = left === 1 ? '1 comparison' : `${left} comparisons`
+  const comparisons = skipped === 1 ? '1 comparison' : `${skipped} comparisons`
   const note =
-    `${comparisons} left out: the other ledger was read a moment later and has newer ` +
-    'statements of this site'
+    `${comparisons} skipped: the other ledger was read slightly later and has newer statements ` +
+    'from this site'
   return { ...report, verdict, findings, notes: [...report.notes, note] }
 }
 
 /**
- * @param verify reads the heads in the order of the sites. A site whose log lacks something is read
- * again, after all others: what it then lacks it hides.
+ * @param verify reads the heads in the order of the sites. A site whose log lacks statements is
+ * read again after all others; if they are still missing, it is withholding them.
  */
 export async function verifyLive(
   sites: readonly string[],
   verify: (sites: readonly string[]) => Promise<VerifyReport>,
 ): Promise<VerifyReport> {
   const first = await verify(sites)
-  const lacking = new Set<string>(first.findings.filter(isLack).map(({ site }) => site))
+  const lacking = new Set<string>(first.findings.filter(isMissingStatement).map(({ site }) => site))
   if (lacking.size === 0) return first
   const last = sites.filter((site) => lacking.has(site)).toReversed()
   const again = await verify([...sites.filter((site) => !lacking.has(site)), ...last])

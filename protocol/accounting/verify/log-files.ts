@@ -1,13 +1,13 @@
-// The files of an exported ledger, wherever they are: a directory, a node, a browser.
+// Abstracts access to the files of an exported ledger in a directory, a daemon or a browser.
 
 export interface LogFiles {
-  /** The name for people. */
+  /** The display name. */
   readonly name: string
-  /** Why nothing can be read, if that is known. */
+  /** The reason why nothing can be read, if known. */
   readonly absence?: string
   /**
-   * At most `bytesMax` + 1 bytes of a file, so that a longer file is noticed. Undefined when there
-   * is none.
+   * Reads at most `bytesMax` + 1 bytes, so that an oversized file can be detected. Returns
+   * undefined if the file does not exist.
    */
   read(path: string, bytesMax: number): Promise<Uint8Array | undefined>
 }

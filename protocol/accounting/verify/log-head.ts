@@ -1,4 +1,4 @@
-// Reads the signed head of an exported ledger, as far as possible before its entries are known.
+// Parses the signed head of an exported ledger, and validates what it can without the entries.
 
 import { parseCheckpoint, type Checkpoint } from '../../base/checkpoint.ts'
 import { fromUtf8 } from '../../base/encoding.ts'
@@ -14,9 +14,9 @@ export interface LogHead {
 
 export type HeadResult =
   | { readonly kind: 'head'; readonly head: LogHead }
-  /** It is a ledger, but its head is wrong. */
+  /** The input is a ledger, but its head is invalid. */
   | { readonly kind: 'broken'; readonly detail: string }
-  /** It is not a ledger. */
+  /** The input is not a ledger. */
   | { readonly kind: 'unusable'; readonly detail: string }
 
 const originPattern = /^([^/]+)\/gridnode\/[0-9a-f]{16}\/e[1-9][0-9]*$/
@@ -26,13 +26,13 @@ export async function readHead(files: LogFiles): Promise<HeadResult> {
   if (!bytes) {
     const detail =
       files.absence ??
-      'there is no file `checkpoint`; expected a directory written ' +
-        'by `gridnode ledger export DIR`'
+      'file `checkpoint` not found; expected a directory written by `gridnode ledger export ' +
+        'DIR`'
     return { kind: 'unusable', detail }
   }
-  // A byte order mark counts as a change, like any other byte.
+  // A byte order mark is a modification, like any other extra byte.
   const text = fromUtf8(bytes)
-  if (text === undefined) return broken('it is not UTF-8')
+  if (text === undefined) return broken('it is not valid UTF-8')
   const note = parseNote(text, headBounds)
   if (!note.ok) return broken(note.refusal.detail)
   const checkpoint = parseCheckpoint(note.value.text)
@@ -40,12 +40,14 @@ export async function readHead(files: LogFiles): Promise<HeadResult> {
   const name = originPattern.exec(checkpoint.value.origin)?.[1]
   const site = parseSiteName(name ?? '')
   if (!site) {
-    return broken(`the origin ${checkpoint.value.origin} is not SITE/gridnode/FEDERATION/eEPOCH`)
+    return broken(
+      `the origin ${checkpoint.value.origin} does not match SITE/gridnode/FEDERATION/eEPOCH`,
+    )
   }
   if (checkpoint.value.size === 0) return broken('the log has no entries')
   return { kind: 'head', head: { site, checkpoint: checkpoint.value, note: note.value } }
 }
 
 function broken(detail: string): HeadResult {
-  return { kind: 'broken', detail: `its checkpoint cannot be read: ${detail}` }
+  return { kind: 'broken', detail: `invalid checkpoint: ${detail}` }
 }

@@ -1,9 +1,9 @@
-// Finds where to begin the replay of a log whose first entries were dropped. Its tree is complete.
-// The replay begins at a snapshot: the accounts are beside the tiles in `snapshot/<size>`
-// (protocol/rules/ledger/snapshot.ts), and its statement is entry <size>. The replay compares the
-// two.
+// Finds where to start the replay of a pruned log, whose first entries were dropped but whose tree
+// is complete. The replay starts at a snapshot: the accounts are stored next to the tiles in
+// `snapshot/<size>` (protocol/rules/ledger/snapshot.ts), and the snapshot statement is entry
+// <size>. The replay compares the two.
 //
-// Invariants: every hash below the snapshot is computed again from those under it, and so is the
+// Invariants: every hash before the snapshot is recomputed from its children, and so is the
 // frontier. For the dropped entries, the author's signed statement is trusted.
 
 import { sameBytes } from '../../base/crypto.ts'
@@ -18,16 +18,16 @@ import type { LogFiles } from './log-files.ts'
 import { openTreeFiles } from './tree-files.ts'
 
 export type LogStart =
-  /** Nothing was dropped, or there is no snapshot to begin with. */
+  /** Nothing was pruned, or there is no snapshot to start from. */
   | { readonly kind: 'first'; readonly index: 0; readonly bundle: 0 }
   | {
       readonly kind: 'snapshot'
       /** The first entry that is replayed. */
       readonly index: number
-      /** The first bundle that is there. */
+      /** The first bundle that is present. */
       readonly bundle: number
       readonly book: LoadedLedger
-      /** For each level of tiles: the tile in which the snapshot ends, up to its end. */
+      /** For each tile level, the partial tile in which the snapshot ends. */
       readonly open: readonly OpenTile[]
       readonly faults: readonly StartFault[]
     }
@@ -43,11 +43,11 @@ export interface StartFault {
   readonly detail: string
 }
 
-const bookBytesMax = 512 * 1024 * 1024
+const snapshotBytesMax = 512 * 1024 * 1024
 const hashBytes = 32
-const whole: LogStart = { kind: 'first', index: 0, bundle: 0 }
+const fromFirstEntry: LogStart = { kind: 'first', index: 0, bundle: 0 }
 
-/** Finds where the replay of a log of `size` can begin. */
+/** Finds where the replay of a log with `size` entries can start. */
 export async function findStart(
   files: LogFiles,
   site: SiteName,
@@ -55,22 +55,22 @@ export async function findStart(
   signal?: AbortSignal,
 ): Promise<LogStart> {
   const bundle = await firstBundle(files, size)
-  if (bundle === undefined || bundle === 0) return whole
+  if (bundle === undefined || bundle === 0) return fromFirstEntry
   for await (const read of bundlesOf(files, size, bundle)) {
     signal?.throwIfAborted()
-    if (read.kind === 'unreadable') return whole
+    if (read.kind === 'unreadable') return fromFirstEntry
     for (const [at, entry] of read.entries.entries()) {
       const index = read.index + at
       if (!isSnapshotAt(entry, site, index)) continue
-      const bytes = await files.read(`snapshot/${index}`, bookBytesMax)
+      const bytes = await files.read(`snapshot/${index}`, snapshotBytesMax)
       if (!bytes) continue
       return snapshotStart(files, { bytes, site, size, index, bundle, signal })
     }
   }
-  return whole
+  return fromFirstEntry
 }
 
-/** The first entry that is there. Entries are dropped only from the front. */
+/** Returns the index of the first entry that is present. Pruning removes only a prefix. */
 async function firstBundle(files: LogFiles, size: number): Promise<number | undefined> {
   const has = async (index: number): Promise<boolean> => {
     const width = Math.min(tileWidth, size - index * tileWidth)
@@ -121,14 +121,14 @@ async function snapshotStart(
   const loaded = loadLedger(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString())
   const path = `snapshot/${index}`
   if (!loaded.ok) {
-    fault('I10', index, `${path} is no book: ${loaded.refusal.detail}`)
-    return { kind: 'snapshot', index, bundle, book: emptyBook, open: [], faults }
+    fault('I10', index, `${path} is not a valid snapshot: ${loaded.refusal.detail}`)
+    return { kind: 'snapshot', index, bundle, book: emptySnapshot, open: [], faults }
   }
   const book = loaded.value
   const head = book.records.find(({ table }) => table === 'ledgerHead')?.value as LedgerHead
   if (head.site !== site || head.frontier.size !== index) {
-    fault('I10', index, `${path} is the book of ${head.site} at ${head.frontier.size} entries`)
-    return { kind: 'snapshot', index, bundle, book: emptyBook, open: [], faults }
+    fault('I10', index, `${path} is a snapshot of ${head.site} at ${head.frontier.size} entries`)
+    return { kind: 'snapshot', index, bundle, book: emptySnapshot, open: [], faults }
   }
   const { faults: below, open } = await checkBelow(files, { size, index, signal })
   for (const detail of below) fault('I1', undefined, detail)
@@ -136,22 +136,22 @@ async function snapshotStart(
   const same =
     frontier?.peaks.length === head.frontier.peaks.length &&
     frontier.peaks.every((hash, at) => sameBytes(hash, head.frontier.peaks[at] ?? hash))
-  if (!same) fault('I10', index, `the tree of ${path} is not that of the hash tiles`)
+  if (!same) fault('I10', index, `the tree in ${path} does not match the hash tiles`)
   for await (const read of bundlesOf(files, size, bundle)) {
     if (read.kind === 'unreadable' || read.index >= index) break
     const tile = await readTile(files, { level: 0, index: read.index / tileWidth, size })
     for (const [at, entry] of read.entries.entries()) {
       const expected = tile?.[at]
       if (read.index + at >= index || (expected && sameBytes(leafHash(entry), expected))) continue
-      fault('I1', read.index + at, 'the entry is not the one that its hash tile commits to')
+      fault('I1', read.index + at, 'the entry does not match its hash tile')
     }
   }
   return { kind: 'snapshot', index, bundle, book, open, faults }
 }
 
-const emptyBook: LoadedLedger = { state: '' as LoadedLedger['state'], records: [] }
+const emptySnapshot: LoadedLedger = { state: '' as LoadedLedger['state'], records: [] }
 
-/** Compares every full tile below entry `index` with the hash above it. */
+/** Compares every full tile before entry `index` with its parent hash. */
 async function checkBelow(
   files: LogFiles,
   {
@@ -177,12 +177,12 @@ async function checkBelow(
       const tile = await readTile(files, { level, index: at, size })
       const hash = above?.[at % tileWidth]
       if (!tile || !hash || !sameBytes(rootOf(tile), hash)) {
-        faults.push(`hash ${at} of level ${level + 1} is not that of the tile below it`)
+        faults.push(`hash ${at} of level ${level + 1} does not match the tile below it`)
       }
     }
     const rest = nodes % tileWidth
     const last = rest === 0 ? [] : await readTile(files, { level, index: full, size })
-    if (!last) faults.push(`tile ${full} of level ${level} is missing or no tile`)
+    if (!last) faults.push(`tile ${full} of level ${level} is missing or malformed`)
     open.push({ index: full, hashes: last?.slice(0, rest) ?? [] })
   }
   return { faults, open }

@@ -1,10 +1,10 @@
-// What people are told of a report: the first causes, and the whole of it as JSON.
+// Formats a verification report for users: its root causes, and the complete report as JSON.
 
 import type { ReportedFinding, VerifyReport } from './verify.ts'
 
 export interface FirstCause {
   readonly finding: ReportedFinding
-  /** So many more faults follow from it. */
+  /** The number of further findings that result from this one. */
   readonly following: number
 }
 
@@ -26,13 +26,13 @@ export function firstCauses({ findings }: Pick<VerifyReport, 'findings'>): reado
   }))
 }
 
-/** `alder entry 30 [I2] the signature does not hold (a-ledger)` */
+/** Formats a finding as `SITE entry N [RULE] DETAIL (PATH)`. */
 export function findingText({ site, index, rule, detail, path }: ReportedFinding): string {
-  const place = `${site}${index === undefined ? '' : ` entry ${index}`}`.trim()
-  return `${place === '' ? '' : `${place} `}[${rule}] ${detail} (${path})`
+  const location = `${site}${index === undefined ? '' : ` entry ${index}`}`.trim()
+  return `${location === '' ? '' : `${location} `}[${rule}] ${detail} (${path})`
 }
 
-/** Amounts are decimal strings of microcredits. */
+/** Formats the report as JSON. Amounts are decimal strings of microcredits. */
 export function reportJson(report: VerifyReport): string {
   const plain = (_: string, value: unknown): unknown =>
     typeof value === 'bigint' ? String(value) : value

@@ -1,5 +1,5 @@
-// A batch of signatures to check, in a form that moves between threads in few objects. The texts
-// stay where they were read, in the bundle of entries.
+// Defines a batch of signatures to verify, packed into few objects for cheap transfer between
+// threads. The signed messages are not copied out of the entry bundle.
 
 import { verify } from '../../base/crypto.ts'
 
@@ -12,9 +12,11 @@ export interface Signed {
 }
 
 export interface SignatureBatch {
-  /** The bytes that contain the texts. */
+  /** The bytes that contain the signed messages. */
   readonly bytes: Uint8Array
-  /** For each signature the start and the end of its text, and the place of its key in `keys`. */
+  /**
+   * For each signature: the start and end offsets of its message, and the index of its key in `keys`.
+   */
   readonly parts: Int32Array
   /** 64 bytes for each signature. */
   readonly signatures: Uint8Array
@@ -25,7 +27,7 @@ export interface SignatureBatch {
 export const partsPerSignature = 3
 export const signatureBytes = 64
 
-/** The signatures one by one. */
+/** Unpacks a batch into individual signatures. */
 export function signedIn({ bytes, parts, signatures, keys }: SignatureBatch): Signed[] {
   return Array.from({ length: parts.length / partsPerSignature }, (_, at) => {
     const part = at * partsPerSignature
@@ -37,7 +39,7 @@ export function signedIn({ bytes, parts, signatures, keys }: SignatureBatch): Si
   })
 }
 
-/** 1 for each valid signature, 0 for any other. */
+/** Returns 1 for each valid signature and 0 for each invalid one. */
 export function checkBatch(batch: SignatureBatch): Uint8Array {
   return Uint8Array.from(signedIn(batch), ({ publicKey, message, signature }) =>
     verify(publicKey, message, signature) ? 1 : 0,
@@ -45,13 +47,13 @@ export function checkBatch(batch: SignatureBatch): Uint8Array {
 }
 
 export interface SignaturePool {
-  /** Batches that can be checked at the same time. */
+  /** The number of batches that can be verified concurrently. */
   readonly threads: number
   check(batch: SignatureBatch): Promise<Uint8Array>
   close(): Promise<void>
 }
 
-/** Checks them one after another, on the caller's thread. */
+/** Creates a pool that verifies signatures sequentially on the caller's thread. */
 export function openPlainPool(): SignaturePool {
   return {
     threads: 1,

@@ -1,10 +1,10 @@
-// Checks signatures ahead of the replay. Reads a bundle's entries, and gives their signatures to
-// the pool with the keys that will most likely be needed: those that earlier entries have named.
-// The replay then asks for each signature as usual. If it was checked under another key, or not at
-// all, it is checked then. So the results are those of `checkNow`, only sooner.
+// Verifies signatures ahead of the replay. It parses a bundle's entries and passes their signatures
+// to the pool with the most likely keys: those declared by earlier entries. The replay then
+// requests each signature check as usual. A signature that was verified with a different key, or
+// not at all, is verified at that point, so the results equal those of `checkNow`.
 //
-// Invariants: a result is used only for the very key that the rules name. A note that several logs
-// have is checked once.
+// Invariants: a result is used only for the exact key that the rules require. A note that appears
+// in several logs is verified once.
 
 import { fromHex, sameBytes } from '../../base/crypto.ts'
 import type { Sealed } from '../../base/envelope.ts'
@@ -26,24 +26,24 @@ import { partsPerSignature, signatureBytes, type SignaturePool } from './signatu
 export interface ReadEntry {
   readonly bytes: Uint8Array
   readonly read: ReadLeaf
-  /** The check of this entry's signature. */
+  /** Verifies this entry's signature. */
   readonly check: SignatureCheck
 }
 
 export interface SignaturesAhead {
-  /** Reads the entries. The promise resolves when their signatures have been checked. */
+  /** Parses the entries, and resolves once their signatures have been verified. */
   read(bundle: Extract<Bundle, { readonly kind: 'entries' }>): Promise<readonly ReadEntry[]>
-  /** Adds the keys of the snapshot from which a replay begins. */
+  /** Adds the keys from the snapshot at which a replay starts. */
   learn(book: LoadedLedger): void
 }
 
-/** A key that entries have named for a signer. */
+/** A key that earlier entries declared for a signer. */
 interface Guess {
   readonly publicKey: Uint8Array
   readonly keyId: number
 }
 
-/** More signers than a log has sites and epochs. For a log with more, no keys are guessed. */
+/** Exceeds the number of signers in any realistic log. Keys of further signers are not guessed. */
 const guessesMax = 10_000
 
 export function openSignaturesAhead(pool: SignaturePool, known?: KnownNotes): SignaturesAhead {
@@ -78,7 +78,7 @@ export function openSignaturesAhead(pool: SignaturePool, known?: KnownNotes): Si
   }
 }
 
-/** Adds the keys that this statement names for later ones. */
+/** Adds the keys that this statement declares for later statements. */
 function learnKeys(statement: Statement, guess: (name: string, key: string) => void): void {
   switch (statement.kind) {
     case 'federation':
@@ -93,7 +93,7 @@ function learnKeys(statement: Statement, guess: (name: string, key: string) => v
 }
 
 interface OpenBatch {
-  /** Adds an entry, and returns its check, which can be used when the batch has been answered. */
+  /** Adds an entry, and returns its check, which may be called once `send` has completed. */
   add(entry: Uint8Array, sealed: Sealed, guessed: Guess): SignatureCheck
   send(pool: SignaturePool): Promise<void>
 }
@@ -111,28 +111,28 @@ function openBatch(
   let verdicts: Uint8Array = new Uint8Array()
   return {
     add(entry, sealed, { publicKey, keyId: id }) {
-      const answer =
+      const checkWith =
         (verdict: () => boolean): SignatureCheck =>
-        (asked, verifier) =>
+        (note, verifier) =>
           verifier.name === sealed.signerName && sameBytes(verifier.publicKey, publicKey)
             ? verdict()
-            : checkNow(asked, verifier)
+            : checkNow(note, verifier)
       const signed = sealed.open.signatures[0]
       if (signed?.keyId !== id || signed.signature.length !== signatureBytes) return checkNow
       if (known) {
         const fingerprint = known.fingerprint({ publicKey, sid: sealed.sid, ...signed })
-        if (known.has(fingerprint)) return answer(() => true)
+        if (known.has(fingerprint)) return checkWith(() => true)
         fingerprints.push(fingerprint)
       }
-      const place = size++
-      const begin = entry.byteOffset - bytes.byteOffset
+      const position = size++
+      const start = entry.byteOffset - bytes.byteOffset
       let key = keys.indexOf(publicKey)
       if (key < 0) key = keys.push(publicKey) - 1
-      parts[place * partsPerSignature] = begin
-      parts[place * partsPerSignature + 1] = begin + textBytes(entry, sealed)
-      parts[place * partsPerSignature + 2] = key
-      signatures.set(signed.signature, place * signatureBytes)
-      return answer(() => verdicts[place] === 1)
+      parts[position * partsPerSignature] = start
+      parts[position * partsPerSignature + 1] = start + textBytes(entry, sealed)
+      parts[position * partsPerSignature + 2] = key
+      signatures.set(signed.signature, position * signatureBytes)
+      return checkWith(() => verdicts[position] === 1)
     },
     async send(pool) {
       if (size === 0) return
@@ -149,7 +149,9 @@ function openBatch(
   }
 }
 
-/** The length of the entry's text: all but the empty line and the signature line. */
+/**
+ * Returns the length of the entry's signed text, excluding the blank line and the signature line.
+ */
 function textBytes(entry: Uint8Array, { open, signerName }: Sealed): number {
   const signed = open.signatures[0]
   // `— <name> <base64>` and two newlines: the dash takes three bytes.

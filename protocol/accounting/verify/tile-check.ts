@@ -1,6 +1,6 @@
-// Compares the tree over the entries with the exported hash tiles.
+// Compares the Merkle tree computed from the entries with the exported hash tiles.
 //
-// Invariant: at most one unfinished tile of each level is in memory.
+// Invariant: at most one partial tile per level is in memory.
 
 import { sameBytes } from '../../base/crypto.ts'
 import type { TreeNode } from '../../base/merkle.ts'
@@ -14,15 +14,15 @@ export interface TileFault {
 }
 
 export interface TileCheck {
-  /** Takes the nodes of the tree, in the order in which they are completed. */
+  /** Adds a tree node. Nodes must be added in the order in which they are completed. */
   node(node: TreeNode): void
-  /** Compares the tiles that are full; with `end`, also the partial ones. */
+  /** Compares the full tiles; with `end`, also the partial ones. */
   compare(at: { readonly end: boolean }): Promise<TileFault[]>
 }
 
 const hashBytes = 32
 
-/** `open`: for each level the tile in which the next nodes begin, as far as it is known. */
+/** @param open for each level, the known part of the tile that the next nodes extend */
 export function openTileCheck(
   files: LogFiles,
   open: readonly { readonly index: number; readonly hashes: readonly Uint8Array[] }[] = [],
@@ -73,8 +73,8 @@ async function compareTile(
   const at = hashes.findIndex((hash, i) => !sameBytes(hash, tile.value[i] ?? new Uint8Array()))
   if (at < 0) return []
   if (level === 0) {
-    const detail = `the entry is not the one that ${path} commits to`
+    const detail = `the entry does not match its hash in ${path}`
     return [{ index: index * tileWidth + at, detail }]
   }
-  return [{ index: undefined, detail: `hash ${at} of ${path} is not that of the entries below it` }]
+  return [{ index: undefined, detail: `hash ${at} of ${path} does not match the entries below it` }]
 }

@@ -1,17 +1,18 @@
-// Computes the frontier and the root of an exported log at any size, from its hash tiles alone,
-// without reading entries. The tiles are not trusted here: the signed root proves them elsewhere.
+// Computes the frontier and the root of an exported log at any size from its hash tiles, without
+// reading entries. The tiles are not validated here; they are verified against the signed root
+// elsewhere.
 
 import { frontierAt, nodeHash, root, type Frontier, type NodeAt } from '../../base/merkle.ts'
 import { decodeTile, tilePath, tileWidth } from '../../base/tiles.ts'
 import type { LogFiles } from './log-files.ts'
 
 export interface TreeFiles {
-  /** Undefined when a tile is missing or malformed. `size` is at most that of the log. */
+  /** Returns undefined if a tile is missing or malformed. `size` must not exceed the log size. */
   frontierAt(size: number): Promise<Frontier | undefined>
   rootAt(size: number): Promise<Uint8Array | undefined>
   /**
-   * Calls `work` with a reader of nodes, which takes `known` ones before those of the tiles. `work`
-   * is called twice, first with zeros, and must ask for the same nodes both times.
+   * Calls `work` with a node reader that prefers `known` nodes to the tiles. `work` is called
+   * twice, first with zeroed hashes, and must request the same nodes both times.
    */
   withNodes<T>(
     work: (nodeAt: NodeAt) => T,
@@ -19,7 +20,7 @@ export interface TreeFiles {
   ): Promise<T | undefined>
 }
 
-/** The key of a node among the known ones. */
+/** Returns the key of a node in the map of known nodes. */
 export function nodeName(level: number, index: number): string {
   return `${level}/${index}`
 }
@@ -27,7 +28,7 @@ export function nodeName(level: number, index: number): string {
 const hashBytes = 32
 const tilesCachedMax = 64
 
-/** For a log of `logSize` entries. */
+/** Opens the tiles of a log with `logSize` entries. */
 export function openTreeFiles(files: LogFiles, logSize: number): TreeFiles {
   const cached = new Map<string, readonly Uint8Array[] | undefined>()
   const tileOf = async (
@@ -61,13 +62,13 @@ export function openTreeFiles(files: LogFiles, logSize: number): TreeFiles {
     return row[0]
   }
   const frontier = async (size: number): Promise<Frontier | undefined> => {
-    const wanted: { level: number; index: number }[] = []
+    const needed: { level: number; index: number }[] = []
     frontierAt(size, (level, index) => {
-      wanted.push({ level, index })
+      needed.push({ level, index })
       return new Uint8Array()
     })
     const peaks: Uint8Array[] = []
-    for (const { level, index } of wanted) {
+    for (const { level, index } of needed) {
       const hash = await nodeOf(level, index)
       if (!hash) return undefined
       peaks.push(hash)
@@ -76,13 +77,13 @@ export function openTreeFiles(files: LogFiles, logSize: number): TreeFiles {
   }
   return {
     async withNodes(work, known = new Map()) {
-      const wanted = new Map<string, readonly [number, number]>()
+      const needed = new Map<string, readonly [number, number]>()
       work((level, index) => {
-        wanted.set(nodeName(level, index), [level, index])
+        needed.set(nodeName(level, index), [level, index])
         return new Uint8Array(32)
       })
       const nodes = new Map<string, Uint8Array>()
-      for (const [name, [level, index]] of wanted) {
+      for (const [name, [level, index]] of needed) {
         const hash = known.get(name) ?? (await nodeOf(level, index))
         if (!hash) return undefined
         nodes.set(name, hash)

@@ -1,8 +1,8 @@
-// Checks one exported ledger from its files alone. Computes every tile again, checks every entry
-// under the key that counts at its place, replays it through the ledger's rules, and compares the
+// Verifies one exported ledger using only its files. Recomputes every tile, verifies every entry
+// with the key that is valid at its index, replays it through the ledger rules, and compares the
 // root with the signed checkpoint.
 //
-// Invariant: memory holds a few bundles of entries and the accounts, whatever the size of the log.
+// Invariant: only a few entry bundles and the accounts are in memory, regardless of the log size.
 
 import { fromHex, sameBytes, toHex } from '../../base/crypto.ts'
 import type { Sid, SiteName } from '../../base/ids.ts'
@@ -34,11 +34,11 @@ export interface LogResult {
   readonly findings: readonly Finding[]
   /** The number of findings beyond `findingsMax`. */
   readonly findingsMore: number
-  /** Undefined when the first entries do not open a log. */
+  /** Undefined if the first entries are not a valid start of a log. */
   readonly summary: LogSummary | undefined
 }
 
-/** Where a replay keeps its records. */
+/** Storage for the records of a replay. */
 export interface Spill {
   /** For `ReplayOptions`. Tables without dead records are plain maps. */
   recordsOf(table: string, isDead: ((value: unknown) => boolean) | undefined): Records
@@ -47,11 +47,11 @@ export interface Spill {
 
 export interface LogOptions {
   readonly signatures: SignaturesAhead
-  /** How many bundles may wait for their signatures. */
+  /** The maximum number of bundles that may await signature verification. */
   readonly bundlesAhead: number
   /** By default all records stay in memory. */
   readonly openSpill?: () => Spill
-  /** Findings beyond these are only counted. */
+  /** Maximum number of findings to report. The rest are only counted. */
   readonly findingsMax?: number
   readonly documents?: Documents
   readonly onProgress?: (entries: number) => void
@@ -69,7 +69,7 @@ export async function verifyLog(
   const { findingsMax = defaultFindingsMax } = options
   const findings: Finding[] = []
   let more = 0
-  /** The first entry that differs from its tile. Differences above it only follow. */
+  /** The first entry that differs from its tile. Mismatches higher in the tree are consequences. */
   let changed: number | undefined
   const found = (...faults: readonly Finding[]): void => {
     for (const fault of faults) {
@@ -134,7 +134,7 @@ type ReadBundle =
   | { readonly entries: readonly ReadEntry[] }
   | Extract<Bundle, { readonly kind: 'unreadable' }>
 
-/** The bundles in order, while the signatures of the next ones are being checked. */
+/** Yields the bundles in order, while the signatures of later bundles are being verified. */
 async function* readAhead(
   files: LogFiles,
   size: number,
@@ -149,7 +149,7 @@ async function* readAhead(
       break
     }
     const read = signatures.read(bundle).then((entries) => ({ entries }))
-    // Its failure is reported when its turn comes, unless an earlier one ends everything before.
+    // A failure is thrown when this bundle is reached, unless an earlier one aborts the run.
     read.catch(() => undefined)
     ahead.push(read)
     if (ahead.length > bundlesAhead) yield await (ahead.shift() as Promise<ReadBundle>)
@@ -160,8 +160,8 @@ async function* readAhead(
 type Fault = (rule: Invariant, index: number | undefined, detail: string) => void
 
 /**
- * Checks that the checkpoint is over these very entries, and signed with the log key that they
- * name.
+ * Verifies that the checkpoint covers exactly these entries, and is signed with the log key that
+ * they declare.
  */
 function checkHead(
   head: LogHead,
@@ -175,7 +175,7 @@ function checkHead(
     fault(
       'I1',
       undefined,
-      `the root of its entries is ${toHex(root)}, the checkpoint says ` +
+      `the root of the entries is ${toHex(root)}, but the checkpoint has ` +
         toHex(checkpoint.rootHash),
     )
   }
@@ -185,24 +185,22 @@ function checkHead(
     fault(
       'I1',
       undefined,
-      `its entries are those of ${origin}, its checkpoint names ` + checkpoint.origin,
+      `the entries belong to ${origin}, but the checkpoint is for ` + checkpoint.origin,
     )
   }
   const publicKey = fromHex(summary.logKey) ?? new Uint8Array()
   if (!verifyNote(note, { name: origin, publicKey })) {
-    fault('I1', undefined, 'the checkpoint is not signed by the log key that its genesis names')
+    fault('I1', undefined, 'the checkpoint is not signed with the log key declared in the genesis')
   }
 }
 
-/**
- * The sids of statements by their place in a sequence. Reads a log again that was found in order.
- */
+/** Looks up statement sids by sequence position, by rereading a log that was already verified. */
 export async function sidsIn(
   files: LogFiles,
   { from, size }: Pick<LogSummary, 'from' | 'size'>,
-  wanted: readonly Lookup[],
+  lookups: readonly Lookup[],
 ): Promise<Map<string, Sid>> {
-  const open = new Set(wanted.map(lookupKey))
+  const open = new Set(lookups.map(lookupKey))
   const found = new Map<string, Sid>()
   const first = from - (from % tileWidth)
   for await (const bundle of bundlesOf(files, size, first)) {
@@ -222,7 +220,7 @@ export function lookupKey({ direction, e, n }: Omit<Lookup, 'site'>): string {
   return `${direction} ${e} ${n}`
 }
 
-/** A finding about a log whose head could not be read. */
+/** Creates a finding for a log whose head could not be read. */
 export function headFinding(detail: string): Finding {
   return { site: '' as SiteName, index: undefined, rule: 'I1', detail }
 }

@@ -1,6 +1,6 @@
-// Verifies exported ledgers without a node, a network or trust: first each log by itself, then all
-// of them against one another. It reports what it cannot check: logs that were not given, and
-// statements on their way.
+// Verifies exported ledgers without a daemon, a network or any trusted party: first each log
+// individually, then all logs against each other. It also reports what it cannot verify: logs that
+// were not provided, and statements in transit.
 
 import { damagedCosignatures } from '../../base/cosignature.ts'
 import { toHex } from '../../base/crypto.ts'
@@ -34,7 +34,7 @@ export interface LogReport {
   readonly entries: number
   readonly root: string
   readonly findings: number
-  /** The newest time in its entries, by their authors' clocks. */
+  /** The latest timestamp in its entries, according to their authors' clocks. */
   readonly newestEpochMs: number
 }
 
@@ -43,11 +43,11 @@ export interface ReportedFinding extends Finding {
 }
 
 export interface OpenHold extends HoldRecord {
-  /** The site in whose log it is open. */
+  /** The site in whose log the hold is open. */
   readonly seenBy: SiteName
-  /** From its request to the newest time in any of the ledgers. */
+  /** The time from the hold's request to the latest timestamp in any ledger. */
   readonly ageSeconds: number
-  /** Whether that time is after its `validUntilEpochMs`. */
+  /** Whether that timestamp is after the hold's `validUntilEpochMs`. */
   readonly pastDue: boolean
 }
 
@@ -56,45 +56,45 @@ export interface VerifyReport {
   readonly federation: string
   readonly logs: readonly LogReport[]
   readonly pairs: readonly PairReport[]
-  /** All statements between these two sites up to this time are in both ledgers. */
+  /** Up to this time, all statements between two provided sites are in both ledgers. */
   readonly completeUntilEpochMs: number
-  /** The newest time that any author names. Ages are counted up to it. */
+  /** The latest timestamp of any author, which is the reference time for ages. */
   readonly asOfEpochMs: number
   readonly openHolds: readonly OpenHold[]
   readonly grants: readonly GrantRecord[]
   readonly findings: readonly ReportedFinding[]
-  /** Findings that were only counted. */
+  /** The number of findings that were counted but not listed. */
   readonly findingsMore: number
-  /** Signed heads, and heads noted by other sites, that were compared with the trees. */
+  /** The number of signed heads, and heads recorded by other sites, compared with the trees. */
   readonly headsCompared: number
-  /** The given private documents, and the commitments that they opened. */
+  /** The number of private documents provided, and of commitments that they opened. */
   readonly documents: { readonly given: number; readonly opened: number }
   readonly unusable: readonly { readonly path: string; readonly detail: string }[]
-  /** What could not be checked, and why. These are no faults. */
+  /** What could not be verified, and why. Notes are not errors. */
   readonly notes: readonly string[]
 }
 
 export interface DocumentFiles {
   readonly documents: Documents
-  /** How many of the documents an audited ledger has opened. */
+  /** The number of documents provided. */
   readonly count: number
-  /** Lines that are no documents. After the audit also documents that no ledger has opened. */
+  /** Reports the lines that are not valid documents, and the documents that match no commitment. */
   findings(opened: ReadonlySet<string>): (Finding & { readonly path: string })[]
 }
 
 export interface Progress {
   readonly path: string
-  /** The number in all ledgers together. */
+  /** The number of entries verified so far, across all ledgers. */
   readonly entries: number
   readonly of: number
 }
 
 export interface VerifyOptions {
-  /** Checks the signatures of so many entries; by default one after another. */
+  /** Creates the signature pool for this many entries. By default, verification is sequential. */
   readonly openPool?: (entries: number) => SignaturePool
-  /** Where records are kept that need not be in memory. */
+  /** Opens storage for records that need not stay in memory. */
   readonly openSpill?: () => Spill
-  /** For one ledger. Further findings are only counted. */
+  /** Limit per ledger. Further findings are only counted. */
   readonly findingsMax?: number
   /** Private documents that open the ledgers' commitments. */
   readonly documents?: DocumentFiles
@@ -102,7 +102,7 @@ export interface VerifyOptions {
   readonly onProgress?: (at: Progress) => void
 }
 
-/** 0: all is in order, 1: there are faults, 2: an input is not a ledger. */
+/** Returns 0 if verification passed, 1 if it failed, and 2 if an input is not a ledger. */
 export function verifyExitCode({ verdict }: Pick<VerifyReport, 'verdict'>): 0 | 1 | 2 {
   return verdict === 'holds' ? 0 : verdict === 'broken' ? 1 : 2
 }
@@ -131,7 +131,7 @@ export async function verifyLogs(
     options.signal,
   )
   const found = [...heads.findings, ...(await crossFindings(newest))]
-  findings.push(...found.map((finding) => placed(finding, newest, results)))
+  findings.push(...found.map((finding) => withPath(finding, newest, results)))
   const opened = new Set(results.flatMap(({ summary }) => [...(summary?.opened ?? [])]))
   findings.push(...(options.documents?.findings(opened) ?? []))
   const summaries = newest.map(({ summary }) => summary)
@@ -169,7 +169,7 @@ interface OpenLog {
   readonly head: LogHead
 }
 
-/** One log after another, each with all threads. */
+/** Verifies the logs one at a time, each using all threads. */
 async function verifyEach(
   logs: readonly OpenLog[],
   {
@@ -207,11 +207,11 @@ async function verifyEach(
   }
 }
 
-type Summarised = LogResult & { readonly summary: LogSummary }
+type Summarized = LogResult & { readonly summary: LogSummary }
 
-/** The newest log of each site, sorted by name. */
-function newestOfEach(results: readonly LogResult[]): Summarised[] {
-  const newest = new Map<SiteName, Summarised>()
+/** Returns the newest log of each site, sorted by site name. */
+function newestOfEach(results: readonly LogResult[]): Summarized[] {
+  const newest = new Map<SiteName, Summarized>()
   for (const result of results) {
     const { summary } = result
     if (!summary) continue
@@ -225,24 +225,24 @@ function newestOfEach(results: readonly LogResult[]): Summarised[] {
   return [...newest.values()].toSorted((a, b) => compareBytes(a.summary.site, b.summary.site))
 }
 
-async function crossFindings(logs: readonly Summarised[]): Promise<Finding[]> {
+async function crossFindings(logs: readonly Summarized[]): Promise<Finding[]> {
   const summaries = logs.map(({ summary }) => summary)
   const lookups = lookupsFor(summaries)
   const sids = new Map<SiteName, Map<string, Sid>>()
   for (const { summary, files } of logs) {
-    const wanted = lookups.filter(({ site }) => site === summary.site)
-    if (wanted.length > 0) sids.set(summary.site, await sidsIn(files, summary, wanted))
+    const siteLookups = lookups.filter(({ site }) => site === summary.site)
+    if (siteLookups.length > 0) sids.set(summary.site, await sidsIn(files, summary, siteLookups))
   }
   return crossCheck(summaries, (lookup) => sids.get(lookup.site)?.get(lookupKey(lookup)))
 }
 
 /**
- * Adds the path of the ledger. In a log with a fault of its own, faults of the log as a whole only
- * follow.
+ * Adds the ledger's path to a finding. If the log has an invalid entry, findings about the log as a
+ * whole are marked as its consequences.
  */
-function placed(
+function withPath(
   finding: Finding,
-  logs: readonly Summarised[],
+  logs: readonly Summarized[],
   results: readonly LogResult[],
 ): ReportedFinding {
   const path = logs.find(({ summary }) => summary.site === finding.site)?.files.name ?? ''
@@ -264,7 +264,7 @@ function reportLog({ files, head, summary, findings, findingsMore }: LogResult):
   }
 }
 
-/** Each open hold once, as the host's log has it if that was given. The oldest come first. */
+/** Returns each open hold once, oldest first, preferring the host's log if it was provided. */
 function openHolds(logs: readonly LogSummary[], asOfEpochMs: number): OpenHold[] {
   const open = new Map<Sid, OpenHold>()
   for (const log of logs) {
@@ -283,7 +283,9 @@ function openHolds(logs: readonly LogSummary[], asOfEpochMs: number): OpenHold[]
   )
 }
 
-/** Each allocation as its grantee's log has it, else as the log that shows most of it. */
+/**
+ * Returns each allocation from its grantee's log, or else from the log that shows the most usage.
+ */
 function grantsIn(logs: readonly LogSummary[]): GrantRecord[] {
   const known = new Map<Sid, GrantRecord>()
   const own = new Map<Sid, GrantRecord>()
@@ -298,7 +300,7 @@ function grantsIn(logs: readonly LogSummary[]): GrantRecord[] {
   return [...known.values()].toSorted((a, b) => compareBytes(a.sid, b.sid))
 }
 
-/** A damaged cosignature proves nothing, and no fault of the log: anybody can add a line. */
+/** An invalid cosignature is only a note, because any third party can append a signature line. */
 function cosignatureNotes(
   results: readonly LogResult[],
   summaries: readonly LogSummary[],
@@ -312,8 +314,7 @@ function cosignatureNotes(
   )
   return results.flatMap(({ head: { note, site } }) =>
     damagedCosignatures(note, [...witnesses.values()]).map(
-      (name) =>
-        `the cosignature of ${name} under the head of ${site} is damaged: it counts for nothing`,
+      (name) => `the cosignature of ${name} on the head of ${site} is invalid and is ignored`,
     ),
   )
 }
@@ -327,24 +328,25 @@ function notesOn(logs: readonly LogSummary[]): string[] {
     .filter(({ from }) => from > 0)
     .map(
       ({ site, from }) =>
-        `the ledger of ${site} verifies from entry ${from} on: what came before is the snapshot there, ` +
-        "by its author's word, under a tree that is whole",
+        `the ledger of ${site} is verified from entry ${from} onward: its tree is complete, ` +
+        "but the earlier state is taken from its author's snapshot",
     )
   const notes = [...absent]
     .toSorted(compareBytes)
     .map(
       (site) =>
-        `the ledger of ${site} was not given: what it should mirror is taken from the other side alone`,
+        `the ledger of ${site} was not provided: its statements are taken only from its ` +
+        "counterparties' ledgers",
     )
-  const told = new Set<string>()
+  const reported = new Set<string>()
   for (const { creditor, debtor, underWay } of reportPairs(logs)) {
     const pair = [creditor, debtor].toSorted(compareBytes).join(' and ')
-    if (underWay === 0 || told.has(pair)) continue
-    told.add(pair)
+    if (underWay === 0 || reported.has(pair)) continue
+    reported.add(pair)
     const statements = underWay === 1 ? '1 statement' : `${underWay} statements`
     notes.push(
-      `${statements} between ${pair} in one of the two ledgers only: ` +
-        'issued and not yet received when they were exported',
+      `${statements} between ${pair} found in only one of the two ledgers: issued but not yet ` +
+        'received at export',
     )
   }
   return [...pruned, ...notes]
