@@ -1,5 +1,5 @@
-// Reads the options in a job's script: `#GRID` lines, and the directives of the scheduler that it
-// was written for, by that scheduler's own rules. The same script reads the same at every node.
+// Parses the options in a job script: `#GRID` lines, and the directives of the scheduler that it
+// was written for, using that scheduler's rules. A script is parsed identically at every site.
 
 import { ok, refuse, type Outcome } from '../base/outcome.ts'
 import type { Dialect } from '../rules/jobs/job.ts'
@@ -32,14 +32,14 @@ export type { DirectiveFault, IgnoredDirective, NodeSize } from './options/readi
 
 export interface Directives {
   readonly options: JobOptions
-  /** The line in which each option was set, counted from 1; 0 = the command line. */
+  /** The line on which each option was set, starting at 1; 0 for the command line. */
   readonly lines: Readonly<Partial<Record<keyof JobOptions, number>>>
-  /** The directive that set each option, as it was written. */
+  /** The directive that set each option, as written. */
   readonly written: Readonly<Partial<Record<keyof JobOptions, string>>>
-  /** All options that count, as they were written. */
+  /** All effective options, as written. */
   readonly settings: readonly Setting[]
   readonly ignored: readonly IgnoredDirective[]
-  /** Undefined when the script has no directives of a scheduler and none was asked for. */
+  /** Undefined if the script has no scheduler directives and no dialect was requested. */
   readonly dialect: Dialect | undefined
   readonly switches: SubmitSwitches
   /** The rest of the command line: the script and its arguments, or a command. */
@@ -59,39 +59,37 @@ export const noDirectives: Directives = {
 
 export interface DirectivesRefusal {
   readonly reason: 'bad_script'
-  /** With `node` more of the script could be read. */
+  /** More of the script could be interpreted if `node` were provided. */
   readonly wantsNode?: true
-  /** At least one, in the order of their lines. */
+  /** At least one error, sorted by line. */
   readonly faults: readonly DirectiveFault[]
-  /** What the script says otherwise; undefined when it is refused as a whole. */
+  /** The valid part of the script; undefined if the entire script is rejected. */
   readonly understood?: Directives
 }
 
 export interface ReadOptions {
   readonly dialect?: Dialect | undefined
-  /** Arguments of the dialect's own submitting command; needs `dialect`. */
+  /** Arguments of the dialect's submission command; requires `dialect`. */
   readonly args?: readonly string[]
-  /**
-   * Arguments of that command in variables: they override the script, and `args` overrides them.
-   */
+  /** Arguments from environment variables. They override the script, and `args` overrides them. */
   readonly variables?: readonly string[]
-  /** Arguments of that command that the script overrides, as in Grid Engine and LSF. */
+  /** Default arguments, which the script overrides, as in Grid Engine and LSF. */
   readonly defaults?: readonly string[]
-  /** Options of gridnode, given outside the script. */
+  /** Gridnode options given outside the script. */
   readonly said?: JobOptions
-  /** The size of a whole node, where the script asks for one. */
+  /** The size of an entire node, for scripts that request one. */
   readonly node?: NodeSize | undefined
 }
 
-/** [SCRIPT-3] Reads a script, with the command line of its submitting command if there is one. */
+/** [SCRIPT-3] Parses a script, together with the arguments of its submission command, if any. */
 export function readDirectives(
   script: string,
-  asked: ReadOptions = {},
+  readOptions: ReadOptions = {},
 ): Outcome<Directives, DirectivesRefusal> {
-  const dialect = dialectOf(script, asked.dialect)
-  const whole = wholeFault(script, dialect)
+  const dialect = dialectOf(script, readOptions.dialect)
+  const whole = scriptError(script, dialect)
   if (whole) return refuse({ reason: 'bad_script', faults: [whole] })
-  const { args, variables, defaults, node } = asked
+  const { args, variables, defaults, node } = readOptions
   const input = {
     script,
     ...(args && { args }),
@@ -100,19 +98,19 @@ export function readDirectives(
     ...(node && { node }),
   }
   const reading = dialect === undefined ? newReading() : readersOf[dialect](input)
-  judgeForeign(reading, script, dialect)
-  return concluded(reading, { grid: readGrid(script), dialect, said: asked.said ?? {} })
+  ignoreForeignDirectives(reading, script, dialect)
+  return finishReading(reading, { grid: readGrid(script), dialect, said: readOptions.said ?? {} })
 }
 
-/** Reads only a command line, to find the script that it names. */
+/** Parses only a command line, to find the script that it refers to. */
 export function readArguments(
   dialect: Dialect,
   args: readonly string[],
 ): Outcome<Directives, DirectivesRefusal> {
   const reading = readersOf[dialect]({ args })
-  // Only with the script it is known whether something answers them.
+  // Conditional errors cannot be evaluated without the script, which may override them.
   reading.open.length = 0
-  return concluded(reading, { grid: newReading(), dialect, said: {} })
+  return finishReading(reading, { grid: newReading(), dialect, said: {} })
 }
 
 const readersOf: Readonly<Record<Dialect, (input: DialectInput) => Reading>> = {
@@ -123,28 +121,31 @@ const readersOf: Readonly<Record<Dialect, (input: DialectInput) => Reading>> = {
   grid_engine: readGridEngine,
 }
 
-interface Concluding {
+interface FinishContext {
   readonly grid: Reading
   readonly dialect: Dialect | undefined
   readonly said: JobOptions
 }
 
-/** [SCRIPT-4] Drops faults that a `#GRID` line or gridnode's command line answers. */
-function concluded(
+/**
+ * [SCRIPT-4] Builds the result, dropping the errors that a `#GRID` line or gridnode's command line
+ * overrides.
+ */
+function finishReading(
   reading: Reading,
-  { grid, dialect, said }: Concluding,
+  { grid, dialect, said }: FinishContext,
 ): Outcome<Directives, DirectivesRefusal> {
   const byLine = <T extends { readonly line: number }>(all: readonly T[]): T[] =>
     all.toSorted((a, b) => a.line - b.line)
-  const counts = overrideJobOptions(joinJobOptions(grid.options), said)
-  const isAnswered = ({ unless }: OpenFault): boolean => unless.some((key) => key in counts)
-  const answered = reading.open.filter(isAnswered)
-  const left = reading.open.filter((fault) => !isAnswered(fault))
+  const overrides = overrideJobOptions(joinJobOptions(grid.options), said)
+  const isOverridden = ({ unless }: OpenFault): boolean => unless.some((key) => key in overrides)
+  const overridden = reading.open.filter(isOverridden)
+  const left = reading.open.filter((fault) => !isOverridden(fault))
   const faults = [...reading.faults, ...left, ...grid.faults]
-  const ignored = answered.map(({ line, option }): IgnoredDirective => ({
+  const ignored = overridden.map(({ line, option }): IgnoredDirective => ({
     line,
     option,
-    why: 'what you say for gridnode itself counts over it',
+    why: 'a gridnode option overrides it',
     overridden: true,
   }))
   const understood: Directives = {
@@ -167,12 +168,12 @@ function concluded(
   })
 }
 
-/** Whether it asks for all cores or all memory of a node. */
+/** Returns whether the error is about a request for all cores or all memory of a node. */
 function isOfNode({ unless }: OpenFault): boolean {
   return unless.includes('cores') || unless.includes('memoryMib')
 }
 
-function wholeFault(script: string, dialect: Dialect | undefined): DirectiveFault | undefined {
+function scriptError(script: string, dialect: Dialect | undefined): DirectiveFault | undefined {
   if (script.trim() === '') {
     return { reason: 'empty', line: 1, option: '', detail: 'the script is empty' }
   }
@@ -201,13 +202,17 @@ const familyOf: Readonly<Record<Dialect, Family>> = {
   grid_engine: '$',
 }
 
-/** Also the dashes of word processors: such a line is refused, and not taken for a comment. */
+/**
+ * Includes typographic dashes, so that such a line is rejected rather than treated as a comment.
+ */
 const dash = `[-${otherDashes}]`
 const pbsLine = new RegExp(`^\\s*#PBS\\s*${dash}`)
 const lsfLine = new RegExp(`^\\s*#\\s*BSUB\\s*${dash}`)
 const gridEngineLine = new RegExp(`^#\\$\\s*${dash}[A-Za-z@]`)
 
-/** Lines that look like directives of a scheduler, where that scheduler would look for them. */
+/**
+ * Finds the lines that look like scheduler directives, where that scheduler would scan for them.
+ */
 function directiveLines(script: string): Foreign[] {
   const stop = firstCommandLine(script)
   const found: Foreign[] = []
@@ -222,9 +227,9 @@ function directiveLines(script: string): Foreign[] {
   return found
 }
 
-/** [SCRIPT-1] The dialect that was asked for, or that of the first directive. */
-export function dialectOf(script: string, asked: Dialect | undefined): Dialect | undefined {
-  if (asked !== undefined) return asked
+/** [SCRIPT-1] Returns the requested dialect, or else the dialect of the first directive. */
+export function dialectOf(script: string, requested: Dialect | undefined): Dialect | undefined {
+  if (requested !== undefined) return requested
   switch (directiveLines(script)[0]?.family) {
     case 'SBATCH':
       return 'slurm'
@@ -239,44 +244,51 @@ export function dialectOf(script: string, asked: Dialect | undefined): Dialect |
   }
 }
 
-function judgeForeign(reading: Reading, script: string, dialect: Dialect | undefined): void {
+function ignoreForeignDirectives(
+  reading: Reading,
+  script: string,
+  dialect: Dialect | undefined,
+): void {
   const own = dialect === undefined ? undefined : familyOf[dialect]
   for (const { line, family } of directiveLines(script)) {
     if (family === own) continue
     const why =
       own === undefined
-        ? 'no dialect was chosen'
-        : `the script is read by its #${own} lines; --dialect chooses others`
+        ? 'no dialect was selected'
+        : `the script is parsed for #${own} directives; use --dialect to select others`
     reading.ignored.push({ line, option: `#${family}`, why })
   }
 }
 
-/** [SCRIPT-2] Reads the `#GRID` lines. */
+/** [SCRIPT-2] Parses the `#GRID` lines. */
 function readGrid(script: string): Reading {
   const reading = newReading()
   const stop = firstCommandLine(script)
   script.split('\n').forEach((text, index) => {
     const line = index + 1
-    // `#GRID` must be a whole word: `#GRIDLOCK` is a comment.
+    // `#GRID` must be a complete word: `#GRIDLOCK` is a comment.
     if (!/^#GRID(?![A-Za-z0-9_])/.test(text)) return
     if (stop > 0 && line > stop) {
-      const why = `it comes after the first command (line ${stop}), where directives end`
+      const why = `it follows the first command (line ${stop}), where directives end`
       reading.ignored.push({ line, option: '#GRID', why })
       return
     }
-    if (isAskLine(text)) return readAsk(reading, text, line)
+    if (isAskLine(text)) return readPrompt(reading, text, line)
     const words = splitWords(text.slice('#GRID'.length))
     if (words) readGridWords(reading, words, line)
-    else faultOf(reading, { line, written: '#GRID' }, 'quote', 'a quote that is not closed')
+    else faultOf(reading, { line, written: '#GRID' }, 'quote', 'unterminated quote')
   })
   return reading
 }
 
-/** What a script asks for has a default, so that it can be handed in like any other. */
-function readAsk(reading: Reading, text: string, line: number): void {
-  const ask = readAskLine(text)
-  if (!ask.ok) return faultOf(reading, { line, written: '#GRID-ASK' }, 'bad_value', ask.refusal)
-  const { name, isVariable, value } = ask.value
+/**
+ * Applies the default of a `#GRID-ASK` prompt, so that the script can be submitted like any other.
+ */
+function readPrompt(reading: Reading, text: string, line: number): void {
+  const prompt = readAskLine(text)
+  if (!prompt.ok)
+    return faultOf(reading, { line, written: '#GRID-ASK' }, 'bad_value', prompt.refusal)
+  const { name, isVariable, value } = prompt.value
   if (value === '') return
   readGridWords(reading, isVariable ? ['--env', `${name}=${value}`] : [`--${name}=${value}`], line)
 }
@@ -308,7 +320,7 @@ function readGridWords(reading: Reading, words: readonly string[], line: number)
     }
     const value = separate ? next : joined
     if (value === undefined) {
-      faultOf(reading, { line, written }, 'missing_value', 'a value is missing')
+      faultOf(reading, { line, written }, 'missing_value', 'missing value')
       continue
     }
     const converted = alias?.convert?.(value) ?? ok(value)

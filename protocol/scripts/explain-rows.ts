@@ -1,5 +1,5 @@
-// Lists what was read from a script, a row each: what it asks for, and from which line or default.
-// Returns text only.
+// Lists the options parsed from a script as rows of text: each requested value, and the line or
+// default that it comes from.
 
 import { formatRanges, rangesSize } from '../base/ranges.ts'
 import { formatCredits, formatDuration } from '../base/units.ts'
@@ -13,15 +13,15 @@ export interface ExplainRow {
   /** Identifies the row in `explain --json` and in the web console, so it must not change. */
   readonly what: string
   readonly value: string
-  /** `line`: of the script. */
+  /** `line` means a line of the script. */
   readonly from: 'line' | 'command line' | 'site' | 'default'
-  /** Counted from 1; 0 when it does not come from a line. */
+  /** The line number, starting at 1; 0 if the value does not come from the script. */
   readonly line: number
-  /** As it is written there; '' for a default. */
+  /** The option as written; '' for a default. */
   readonly option: string
 }
 
-/** The weakest first: the site's options, the script's, the command line's. */
+/** In increasing precedence: the site's options, the script's, and the command line's. */
 export interface WholeOptions {
   readonly site: JobOptions
   readonly commandLine: JobOptions
@@ -59,8 +59,8 @@ export function explainRows(explained: Explained): ExplainRow[] {
   )
   if (merged.gpuModel !== undefined) add('GPU model', merged.gpuModel, 'gpuModel')
   if (merged.licences) {
-    const words = merged.licences.map(({ name, count }) => `${name}:${count}`)
-    add('licences', words.join(', '), 'licences')
+    const parts = merged.licences.map(({ name, count }) => `${name}:${count}`)
+    add('licences', parts.join(', '), 'licences')
   }
   if (merged.queue !== undefined) add('queue', merged.queue, 'queue')
   if (merged.project !== undefined) add('project', merged.project, 'project')
@@ -77,7 +77,7 @@ type Add = (what: string, value: string, ...keys: readonly (keyof JobOptions)[])
 function arrayText({ tasks, atOnce }: NonNullable<JobOptions['array']>): string {
   const list = formatRanges(tasks)
   const shown = list.length > 60 ? `${list.slice(0, 57)}...` : list
-  const limit = atOnce > 0 ? `, at most ${atOnce} at once` : ''
+  const limit = atOnce > 0 ? `, at most ${atOnce} concurrently` : ''
   return `${shown} (${plural(rangesSize(tasks), 'task')}${limit})`
 }
 
@@ -85,11 +85,11 @@ function addSize(merged: JobOptions, add: Add): void {
   const size = sizeOf(merged)
   if (size.chunks) {
     const nodes = size.chunks.reduce((sum, chunk) => sum + chunk.nodes, 0)
-    const words = size.chunks.map((chunk) => {
+    const parts = size.chunks.map((chunk) => {
       const gpus = chunk.gpus > 0 ? `, ${plural(chunk.gpus, 'GPU')}` : ''
       return `${chunk.nodes} x (${plural(chunk.cores, 'core')}, ${mib(chunk.memory_mib)}${gpus})`
     })
-    add('nodes', `${nodes}: ${words.join(' + ')}`, 'chunks')
+    add('nodes', `${nodes}: ${parts.join(' + ')}`, 'chunks')
   }
   add('cores', String(size.cores), 'cores', 'chunks')
   const memoryKeys = ['memoryMib', 'memoryMibPerCore'] as const
@@ -106,11 +106,11 @@ export function mib(count: number): string {
 function addWhen(merged: JobOptions, add: Add): void {
   const { dependencies, begin, deadline, startBy, late, hold, priority, rerun } = merged
   if (dependencies) {
-    const words = dependencies.list.map(({ kind, job, delaySeconds }) => {
+    const parts = dependencies.list.map(({ kind, job, delaySeconds }) => {
       const delay = delaySeconds > 0 ? ` + ${formatDuration(delaySeconds)}` : ''
       return job === '' ? kind : `${kind} ${job}${delay}`
     })
-    add('after', words.join(dependencies.any ? ' or ' : ' and '), 'dependencies')
+    add('after', parts.join(dependencies.any ? ' or ' : ' and '), 'dependencies')
   }
   if (begin) add('begin', beginText(begin), 'begin')
   if (deadline) add('done by', beginText(deadline), 'deadline')
@@ -122,30 +122,35 @@ function addWhen(merged: JobOptions, add: Add): void {
 }
 
 export function beginText(begin: BeginOption): string {
-  if (begin.kind === 'in') return `${formatDuration(begin.seconds)} after it is submitted`
+  if (begin.kind === 'in') return `${formatDuration(begin.seconds)} after submission`
   const two = (value: number): string => String(value).padStart(2, '0')
   const clock = `${two(begin.hour)}:${two(begin.minute)}:${two(begin.second)}`
-  if (begin.tomorrow) return `the day after it is submitted, at ${clock}`
+  if (begin.tomorrow) return `the day after submission, at ${clock}`
   if (begin.day === undefined) return `the next ${clock}`
-  const month = begin.month === undefined ? 'the next' : two(begin.month)
+  const month = begin.month === undefined ? 'day' : two(begin.month)
   const year = begin.year === undefined ? '' : `${begin.year}-`
   return begin.month === undefined
-    ? `${month} ${begin.day}. at ${clock}`
+    ? `${month} ${begin.day} of the month, at ${clock}`
     : `${year}${month}-${two(begin.day)} ${clock}`
 }
 
 function addFiles(merged: JobOptions, add: Add): void {
   const { inputs, outputs, environment, wholeEnvironment } = merged
   if (inputs) {
-    const words = inputs.map(({ path, name }) => (name === undefined ? path : `${path}=${name}`))
-    add('in', words.join(', '), 'inputs')
+    const parts = inputs.map(({ path, name }) => (name === undefined ? path : `${path}=${name}`))
+    add('in', parts.join(', '), 'inputs')
   }
   if (outputs) add('out', outputs.join(', '), 'outputs')
   const variables = (environment ?? []).map(({ name, value }) =>
     value === undefined ? name : `${name}=${value}`,
   )
   if (wholeEnvironment === true) {
-    add('variables', ['all of yours', ...variables].join(', '), 'wholeEnvironment', 'environment')
+    add(
+      'variables',
+      ['entire environment', ...variables].join(', '),
+      'wholeEnvironment',
+      'environment',
+    )
   } else if (variables.length > 0) add('variables', variables.join(', '), 'environment')
   if (merged.stdoutPath !== undefined) add('stdout', merged.stdoutPath, 'stdoutPath')
   if (merged.joinStreams === true) add('stderr', 'with stdout', 'joinStreams')
@@ -162,7 +167,7 @@ function addFiles(merged: JobOptions, add: Add): void {
   }
   if (merged.workDirectory !== undefined) {
     const own =
-      merged.workDirectory === '.' ? "where it is submitted (the task's own)" : merged.workDirectory
+      merged.workDirectory === '.' ? "submission directory (the task's copy)" : merged.workDirectory
     add('directory', own, 'workDirectory')
   }
 }

@@ -1,5 +1,5 @@
-// Makes the document of a job, which is then signed. The command line comes before the script's
-// directives, and these before the defaults.
+// Creates a job document, ready to be signed. The command line overrides the script's directives,
+// which override the defaults.
 
 import { ok, refuse, type Outcome } from '../base/outcome.ts'
 import { formatRanges } from '../base/ranges.ts'
@@ -24,7 +24,7 @@ export const jobDefaults = {
   startWithinSeconds: 7 * 86_400,
 } as const
 
-/** A dependency on a job by its id at the home. */
+/** Dependencies whose jobs have been resolved to their ids at the home. */
 export type ResolvedDependencies = NonNullable<JobDocument['after']>
 
 export interface JobRequest {
@@ -37,15 +37,15 @@ export interface JobRequest {
   readonly user: { readonly name: string; readonly publicKeyHex: string }
   readonly nonce: string
   readonly env: Readonly<Record<string, string | undefined>>
-  /** The scheduler whose variables the job finds at run time. */
+  /** The scheduler whose environment variables are set at run time. */
   readonly dialect?: Dialect | undefined
-  /** The jobs of `options.dependencies`, in their order. */
+  /** The resolved jobs of `options.dependencies`, in the same order. */
   readonly after?: ResolvedDependencies
-  /** The time of `options.begin`. */
+  /** The resolved time of `options.begin`. */
   readonly beginEpochMs?: number | undefined
-  /** Without output patterns the job returns its new and changed files, as one with a dialect. */
+  /** Without output patterns, new and changed files are returned, as for a job with a dialect. */
   readonly returnsChanges?: boolean
-  /** The absolute path that the job sees as its directory. */
+  /** The absolute path under which the job sees its directory. */
   readonly seenAt?: string | undefined
 }
 
@@ -61,7 +61,7 @@ export function jobDocument(request: JobRequest): Outcome<JobDocument, BadJob> {
   const size = sizeOf(options)
   const environment = environmentOf(request)
   if (!environment.ok) return environment
-  // On a cluster the files that a job writes stay, so a script for one expects them back.
+  // On a cluster, files that a job writes persist, so a scheduler script expects them back.
   const returnsChanges = request.dialect !== undefined || request.returnsChanges === true
   const outputs = [...new Set(options.outputs ?? (returnsChanges ? [changedFilesPattern] : []))]
   const patterns = parseOutputPatterns(outputs)
@@ -97,16 +97,17 @@ export function jobDocument(request: JobRequest): Outcome<JobDocument, BadJob> {
     ...whereOf(request),
   }
   const checked = shaped(jobDocumentShape, unshape(document))
-  return checked.ok ? checked : bad(`the job cannot be described: ${checked.refusal.detail}`)
+  return checked.ok ? checked : bad(`invalid job: ${checked.refusal.detail}`)
 }
 
-/** What is wished beside the job, but for times, which are the submitter's local ones. */
+/**
+ * Returns the constraints that accompany a job, except for times, which depend on the submitter's
+ * time zone.
+ */
 export function timelessConstraints(options: JobOptions): Outcome<JobChange, BadJob> {
   const { deadline, startBy, late, atMost, sitesMax, notify, notifyTo } = options
   if (late !== undefined && !deadline && !startBy) {
-    return bad(
-      '--late says what becomes of tasks that miss --deadline or --start-by: give one ' + 'of them',
-    )
+    return bad('--late requires --deadline or --start-by; it applies to tasks that miss that time')
   }
   return ok({
     ...(late !== undefined && { late }),
@@ -117,7 +118,7 @@ export function timelessConstraints(options: JobOptions): Outcome<JobChange, Bad
   })
 }
 
-/** The resources of a task in all, and on each of its nodes if there are several. */
+/** Returns the total resources of a task, and its chunks if it spans several nodes. */
 export function sizeOf(options: JobOptions): {
   cores: number
   memory_mib: number
@@ -154,8 +155,8 @@ function requirementsOf({ requirements, gpuModel }: JobOptions): string {
 }
 
 function whenOf({ options, after, beginEpochMs, seenAt, dialect }: JobRequest) {
-  // A job in a shared directory inherits, too, because it may be altered later to wait for others.
-  // A scheduler's script expects the files of its earlier runs after a requeue.
+  // A job in a shared directory also inherits files, because dependencies may be added later. A
+  // scheduler script expects the files of its earlier runs after a requeue.
   const inherits = seenAt !== undefined || dialect !== undefined || (after?.length ?? 0) > 0
   return {
     ...(after !== undefined && after.length > 0 && { after }),

@@ -1,4 +1,4 @@
-// Selects the environment variables that a job document carries, and lists those that it omits.
+// Selects the environment variables to include in a job document, and lists those that are omitted.
 
 import { ok, refuse, type Outcome } from '../base/outcome.ts'
 import {
@@ -25,19 +25,19 @@ interface BadVariable {
 /** The names of the submitter's variables that are not sent, by reason. */
 export interface Withheld {
   readonly secret: string[]
-  /** Too long, or with a name that no process can get. */
+  /** The value is too long, or the name is invalid. */
   readonly unfit: string[]
-  /** Settings for this site's scheduler, which another site's may not understand. */
+  /** Settings for this site's scheduler, which may be invalid at another site. */
   readonly scheduler: string[]
 }
 
 const bad = (detail: string) => refuse<BadVariable>({ reason: 'bad_job', detail })
 
-/** Leaves room for the script in a document of 1 MiB, also where the text needs escapes. */
+/** Leaves space for the script in a 1 MiB document, even if the text needs escaping. */
 const inheritedLengthMax = 400_000
 
 /** Variables that every login has, or that the batch commands read as options. */
-const usualSettings = new RegExp(
+const commonSettings = new RegExp(
   '^(SBATCH_.*|SLURM_(CONF.*|TIME_FORMAT|CLUSTERS|HOME|ROOT|DIR)|' +
     'PBS_(CONF_FILE|EXEC|HOME|SERVER|DEFAULT|DPREFIX)|SGE_(ROOT|CELL|CLUSTER_NAME|ARCH|.*_PORT)|' +
     'LSB_(DEFAULT.*|SHAREDIR|CONFDIR))$',
@@ -48,18 +48,18 @@ export function environmentOf(
 ): Outcome<JobDocument['environment'], BadVariable> {
   const { options, env, dialect } = request
   const named = new Map(options.runVariables?.map(({ name, value }) => [name, value]))
-  // As sbatch does. The host then keeps the output from before a requeue.
+  // Set as in sbatch, so that the host preserves the output from before a requeue.
   if (dialect === 'slurm' && options.appendStdout) named.set('SLURM_OPEN_MODE', 'a')
   for (const { name, value = env[name] } of options.environment ?? []) {
     // Schedulers ignore variables that are not set.
     if (value === undefined && dialect !== undefined) continue
     if (value === undefined) {
-      return bad(`the variable ${name} is not set here; write --env ${name}=VALUE`)
+      return bad(`variable ${name} is not set; use --env ${name}=VALUE`)
     }
     if (!isPossibleVariable(name, value)) {
       return bad(
-        `the variable ${JSON.stringify(name.slice(0, 80))} cannot be set: expected a ` +
-          'name without spaces and a value of at most 130000 bytes',
+        `invalid variable ${JSON.stringify(name.slice(0, 80))}: expected a name without spaces ` +
+          'and a value of at most 130000 bytes',
       )
     }
     named.set(name, value)
@@ -67,7 +67,7 @@ export function environmentOf(
   return ok(encodeVariables({ named, inherited: inheritedVariables(request).sent }))
 }
 
-/** The submitter's variables that the job gets without naming them, and those that it does not. */
+/** Returns the submitter's variables that the job inherits implicitly, and those withheld. */
 export function inheritedVariables({ options, env }: EnvironmentRequest): {
   readonly sent: ReadonlyMap<string, string>
   readonly withheld: Withheld
@@ -82,18 +82,18 @@ export function inheritedVariables({ options, env }: EnvironmentRequest): {
   )
   // Inside a job, the scheduler's variables describe that job.
   const isInJob = ['SLURM_JOB_ID', 'PBS_JOBID', 'LSB_JOBID', 'SGE_TASK_ID'].some((id) => id in env)
-  let room = inheritedLengthMax
+  let remaining = inheritedLengthMax
   for (const [name, value] of Object.entries(env)) {
     if (value === undefined || named.has(name)) continue
     if (isSessionVariable(name)) {
-      const isUsual = isInJob || !isSchedulerVariable(name) || usualSettings.test(name)
-      if (!isUsual) withheld.scheduler.push(name)
+      const isExpected = isInJob || !isSchedulerVariable(name) || commonSettings.test(name)
+      if (!isExpected) withheld.scheduler.push(name)
     } else if (looksSecret(name, value)) withheld.secret.push(name)
-    else if (!isPossibleVariable(name, value) || name.length + value.length > room) {
+    else if (!isPossibleVariable(name, value) || name.length + value.length > remaining) {
       withheld.unfit.push(name)
     } else {
       sent.set(name, value)
-      room -= name.length + value.length
+      remaining -= name.length + value.length
     }
   }
   return { sent, withheld }

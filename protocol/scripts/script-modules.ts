@@ -1,6 +1,6 @@
-// Finds the modules that a script loads, and warns about sites that do not publish them.
-// A shell continues after a failed `module load`, so such a job often exits with 0 and no results.
-// Offers have one version of each module, so only names are compared.
+// Finds the modules that a script loads, and warns about sites that do not publish them. A shell
+// continues after a failed `module load`, so such a job often exits with 0 and no results. Offers
+// list one version of each module, so only names are compared.
 
 import { commandLines } from './script-warnings.ts'
 
@@ -39,12 +39,12 @@ const otherCommand = new RegExp(
 const modulesMax = 20
 const sitesShown = 5
 
-/** The attribute under which a site publishes a module. */
+/** Returns the attribute under which a site publishes a module. */
 export function softwareAttribute(module: string): string {
   return `software_${module.toLowerCase().replaceAll(/[^a-z0-9]/g, '_')}`
 }
 
-/** Names without versions, in order. Names that come from variables are not found. */
+/** Returns the module names in order, without versions. Names in variables are not detected. */
 export function loadedModules(script: string): readonly string[] {
   const names = commandLines(script.replaceAll('\\\n', ' '))
     .flatMap(({ text }) => [...text.matchAll(load)])

@@ -1,8 +1,9 @@
-// Finds the places where a script depends on its own site: directories such as $HOME and $SCRATCH,
-// conda environments and the scheduler. The checks read the text only, as the web form must.
+// Finds where a script depends on its home site: directories such as $HOME and $SCRATCH, conda
+// environments, and the scheduler. The checks use only the script text, so that they also work in
+// the web form.
 
 export interface ScriptLine {
-  /** From 1. */
+  /** The line number, starting at 1. */
   readonly line: number
   readonly text: string
 }
@@ -12,9 +13,9 @@ export interface ScriptWarning {
   readonly text: string
 }
 
-const usualNames =
+const siteDirectoryNames =
   /^(HOME|WORK|STORE|PROJECT|PROJECTS|ARCHIVE|PBS_O_HOME|SGE_O_HOME|\w*SCRATCH\w*)$/
-/** Sites give each job an empty directory there, which scripts use for temporary files. */
+/** Variables for temporary files, for which sites give each job an empty directory. */
 const temporaryNames = /TMP|TEMP|LOCAL/
 const variable = /\$\{?([A-Za-z_]\w*)/g
 const literalVariable = /'\$\w+'|\\\$/g
@@ -23,10 +24,10 @@ const namedEnvironment = /\b(?:conda|mamba|micromamba|source)\s+activate\s+([\w]
 const submitCommand = /(?:^|[;&|(`]|\b(?:then|else|do)\s)\s*(sbatch|qsub|qresub|bsub)(?:\s|$)/
 
 export const ownSoftwareFix =
-  "put the environment into the job's directory, select sites that " +
-  'have the software with --require, or run the job here with --place home'
+  "put the environment in the job's directory, select sites that have the software with " +
+  '--require, or run the job here with --place home'
 
-/** The lines of a script without its comments and directives. */
+/** Returns the lines of a script without comments and directives. */
 export function commandLines(script: string): readonly ScriptLine[] {
   return script.split('\n').flatMap((whole, at) => {
     const text = whole.replace(/(^|\s)#.*/, '')
@@ -35,9 +36,9 @@ export function commandLines(script: string): readonly ScriptLine[] {
 }
 
 /**
- * One warning for each such directory, at its first use.
+ * Returns one warning per site-specific directory, at its first use.
  *
- * @param isOwnDirectory whether a variable names a directory of the submitter that is not sent
+ * @param isOwnDirectory whether a variable refers to a directory of the submitter that is not sent
  */
 export function siteDirectoryWarnings(
   lines: readonly ScriptLine[],
@@ -51,24 +52,27 @@ export function siteDirectoryWarnings(
     warnings.push({
       line,
       text:
-        `${name === 'HOME' ? '$HOME (~)' : `$${name}`} is another directory at the site that ` +
-        'runs the job: your files are not in it, and files written to it are not returned; keep ' +
-        "inputs and results in the job's directory",
+        `${name === 'HOME' ? '$HOME (~)' : `$${name}`} is a different directory at the site ` +
+        'that runs the job: it does not contain your files, and files written to it are not ' +
+        "returned; keep inputs and results in the job's directory",
     })
   }
   for (const { line, text } of lines) {
     if (tilde.test(text)) warn(line, 'HOME')
     for (const [, name = ''] of text.replaceAll(literalVariable, '').matchAll(variable)) {
       if (temporaryNames.test(name)) continue
-      if (!seen.has(name) && (usualNames.test(name) || isOwnDirectory(name))) warn(line, name)
+      if (!seen.has(name) && (siteDirectoryNames.test(name) || isOwnDirectory(name)))
+        warn(line, name)
     }
-    // A variable that the script sets has been checked where it got its value.
+    // A variable that the script assigns was already checked at its assignment.
     for (const [, name = ''] of text.matchAll(/(?:^|[\s;])([A-Za-z_]\w*)=/g)) seen.add(name)
   }
   return warnings
 }
 
-/** Conda environments that are activated by name are in the submitter's home directory. */
+/**
+ * Warns about conda environments activated by name, which are in the submitter's home directory.
+ */
 export function namedEnvironmentWarnings(lines: readonly ScriptLine[]): readonly ScriptWarning[] {
   return lines
     .flatMap(({ line, text }) => {
@@ -79,7 +83,9 @@ export function namedEnvironmentWarnings(lines: readonly ScriptLine[]): readonly
     .slice(0, 1)
 }
 
-/** The host refuses these commands, and the script may not notice. */
+/**
+ * Warns about nested submissions, which the host rejects without the script necessarily noticing.
+ */
 export function submissionWarnings(lines: readonly ScriptLine[]): readonly ScriptWarning[] {
   return lines
     .flatMap(({ line, text }) => {
@@ -89,8 +95,8 @@ export function submissionWarnings(lines: readonly ScriptLine[]): readonly Scrip
         : {
             line,
             text:
-              `${name} is refused inside a job; to continue a long run, requeue the job, or submit ` +
-              'a chain beforehand with --dependency=singleton',
+              `${name} is not allowed inside a job; to continue a long run, requeue the job, ` +
+              'or submit a chain in advance with --dependency=singleton',
           }
     })
     .slice(0, 1)

@@ -1,16 +1,16 @@
-// Reads the options that a site's administrator sets for every job. They have the form of options
-// after `#GRID`, a few a line, and the job's own options come before them.
+// Parses the default options that a site's administrator sets for all jobs. They use the syntax of
+// `#GRID` lines without the prefix, and a job's own options override them.
 
 import { ok, refuse, type Outcome } from '../base/outcome.ts'
 import { describeFault, readDirectives } from './directives.ts'
 import type { JobOptions } from './options/job-options.ts'
 
-/** In the site's directory. */
+/** File name in the site's data directory. */
 export const siteDefaultsFile = 'job-defaults'
 
-/** Refuses with the first faults, a line each. */
+/** Parses the defaults file. On failure, returns the first few errors, one per line. */
 export function readSiteDefaults(text: string): Outcome<JobOptions, string> {
-  // No shell reads this file, so any editor's line ends will do.
+  // No shell reads this file, so all line ending styles are accepted.
   const lines = text
     .replace(/^\ufeff/, '')
     .split(/\r*\n|\r/)
@@ -20,7 +20,7 @@ export function readSiteDefaults(text: string): Outcome<JobOptions, string> {
   return refuse(
     read.refusal.faults
       .slice(0, 5)
-      .map((fault) => describeFault({ ...fault, line: fault.line - 1 }))
+      .map((error) => describeFault({ ...error, line: error.line - 1 }))
       .join('\n  '),
   )
 }

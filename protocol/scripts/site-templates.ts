@@ -1,21 +1,21 @@
-// Scripts that a site's administrator offers to everybody, which ask for what they need (see
-// options/prompts.ts): the files `templates/NAME.sh` in the site's directory.
+// Handles job templates: scripts with prompts (see options/prompts.ts) that a site's administrator
+// provides to all users, as `templates/NAME.sh` in the site's data directory.
 
 import { compareBytes } from '../base/ids.ts'
 import { isAskLine, readAskLine, whyNoAnswer, type AskLine } from './options/prompts.ts'
 import { firstCommandLine } from './options/script-lines.ts'
 
 export const templatesDirectory = 'templates'
-/** What people have saved of their own. */
+/** Directory for the templates that users have saved. */
 export const ownTemplatesDirectory = 'own-templates'
 const suffix = '.sh'
 
-/** Undefined for a name that is none. */
+/** Returns the file name of a template, or undefined if the name is invalid. */
 export function templateFile(name: string): string | undefined {
   return /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/.test(name) ? `${name}${suffix}` : undefined
 }
 
-/** Of the files of that directory, in order. */
+/** Returns the sorted template names for the files in a template directory. */
 export function templateNames(files: readonly string[]): readonly string[] {
   return files
     .filter((file) => file.endsWith(suffix))
@@ -25,7 +25,7 @@ export function templateNames(files: readonly string[]): readonly string[] {
     .slice(0, 100)
 }
 
-/** What a script asks, as far as it can be read. */
+/** Returns the valid prompts of a script. */
 export function asksOf(script: string): readonly AskLine[] {
   const stop = firstCommandLine(script)
   return script
@@ -35,17 +35,21 @@ export function asksOf(script: string): readonly AskLine[] {
     .flatMap((read) => (read.ok ? [read.value] : []))
 }
 
-/** What is wrong with answers among the options that are given beside a script, by their names. */
+/**
+ * Validates the submitted options against a script's prompts. Returns the errors by prompt name.
+ */
 export function wrongAnswers(
-  asks: readonly AskLine[],
-  said: readonly { readonly name: string; readonly value?: string | undefined }[],
+  prompts: readonly AskLine[],
+  submitted: readonly { readonly name: string; readonly value?: string | undefined }[],
 ): Readonly<Record<string, string>> {
-  const wrong: Record<string, string> = {}
-  for (const ask of asks) {
-    const [option, begin] = ask.isVariable ? ['env', `${ask.name}=`] : [ask.name, '']
-    const answer = said.findLast(({ name, value }) => name === option && value?.startsWith(begin))
-    const fault = answer && whyNoAnswer(ask, answer.value!.slice(begin.length))
-    if (fault !== undefined) wrong[ask.name] = fault
+  const errors: Record<string, string> = {}
+  for (const prompt of prompts) {
+    const [option, prefix] = prompt.isVariable ? ['env', `${prompt.name}=`] : [prompt.name, '']
+    const given = submitted.findLast(
+      ({ name, value }) => name === option && value?.startsWith(prefix),
+    )
+    const error = given && whyNoAnswer(prompt, given.value!.slice(prefix.length))
+    if (error !== undefined) errors[prompt.name] = error
   }
-  return wrong
+  return errors
 }

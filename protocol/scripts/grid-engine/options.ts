@@ -1,4 +1,4 @@
-// Reads the options of Grid Engine's qsub, except for resources, slots and tasks (resources.ts).
+// Parses the options of Grid Engine's qsub, except for resources, slots and tasks (resources.ts).
 
 import { ok } from '../../base/outcome.ts'
 import { readAs, readGridEngineBegin } from '../options/begin-time.ts'
@@ -20,84 +20,84 @@ import {
   type Reading,
 } from '../options/reading.ts'
 
-const command = 'it is for the submitting command'
+const command = 'it applies only to the submission command'
 const ignoredOptions: Readonly<Record<string, string>> = {
-  A: "a label for one cluster's accounting",
-  ac: 'a note for programs of one cluster',
-  C: 'a prefix is changed on the command line only',
-  c: 'no checkpoints are made',
-  ckpt: 'no checkpoints are made',
-  dc: 'a note for programs of one cluster',
-  display: 'a job has no display',
-  js: 'the order of jobs is the policy of each site',
+  A: 'it is a cluster-specific accounting label',
+  ac: 'job context variables are cluster-specific',
+  C: 'the prefix can be changed only on the command line',
+  c: 'checkpointing is not supported',
+  ckpt: 'checkpointing is not supported',
+  dc: 'job context variables are cluster-specific',
+  display: 'jobs have no display',
+  js: 'each site sets its own scheduling policy',
   jsv: command,
-  noshell: 'a script is run by its interpreter',
-  R: 'whether cores are kept free for it is for the host to decide',
-  sc: 'a note for programs of one cluster',
-  shell: 'a script is run by its interpreter',
-  u: 'the account is for the host to choose',
+  noshell: 'scripts always run with their interpreter',
+  R: 'the host decides whether to reserve cores',
+  sc: 'job context variables are cluster-specific',
+  shell: 'scripts always run with their interpreter',
+  u: 'the host chooses the user account',
   verbose: command,
-  w: 'what no site can run is said when the job is announced',
+  w: 'unsatisfiable requests are reported at the call for bids',
 }
 
-const later = 'cannot be honoured'
-const refusedOptions: Readonly<Record<string, string>> = {
-  '@': `${later}: write the options of that file here`,
+const notSupported = 'not supported'
+const unsupportedOptions: Readonly<Record<string, string>> = {
+  '@': `${notSupported}: put the options from that file in the script`,
   help: command,
   inherit: command,
-  pty: 'a job of a script is not interactive',
+  pty: 'batch jobs are not interactive',
 }
 
-export function treatGridEngineOption(reading: Reading, ask: Ask): void {
-  const { name, value } = ask
+export function treatGridEngineOption(reading: Reading, option: Ask): void {
+  const { name, value } = option
   switch (name) {
     case 'a':
-      return take(reading, ask, readGridEngineBegin(value))
+      return take(reading, option, readGridEngineBegin(value))
     case 'dl':
-      return takeStartBy(reading, ask)
+      return takeStartBy(reading, option)
     case 'ar':
     case 'masterq':
-      return local(reading, ask)
+      return local(reading, option)
     case 'cwd':
-      return honour(reading, ask, { workDirectory: '.' })
+      return honour(reading, option, { workDirectory: '.' })
     case 'wd':
       return take(
         reading,
-        ask,
+        option,
         readPath(value, (workDirectory) => ({ workDirectory })),
       )
     case 'e':
       return take(
         reading,
-        ask,
+        option,
         readPath(pathOf(value), (stderrPath) => ({ stderrPath, appendStderr: true })),
       )
     case 'o':
       return take(
         reading,
-        ask,
+        option,
         readPath(pathOf(value), (stdoutPath) => ({ stdoutPath, appendStdout: true })),
       )
     case 'h':
-      return honour(reading, ask, { hold: true })
+      return honour(reading, option, { hold: true })
     case 'hold_jid':
-      return take(reading, ask, readHoldJid(value, false))
+      return take(reading, option, readHoldJid(value, false))
     case 'hold_jid_ad':
-      return takeByTask(reading, ask)
+      return takeByTask(reading, option)
     case 'i':
       return value === '/dev/null'
-        ? honour(reading, ask, {})
+        ? honour(reading, option, {})
         : unsupported(
             reading,
-            ask,
-            'standard input is empty; bring the file with #GRID --in and redirect it in the script',
+            option,
+            'standard input is empty; stage the file with #GRID --in and redirect it in the script',
           )
     case 'j':
-      return yesNo(reading, ask, (joinStreams) => honour(reading, ask, { joinStreams }))
+      return yesNo(reading, option, (joinStreams) => honour(reading, option, { joinStreams }))
     case 'm':
       return takeMail(
         reading,
-        ask,
+        option,
         mailOptions({
           start: value.includes('b'),
           end: value.includes('e'),
@@ -106,57 +106,60 @@ export function treatGridEngineOption(reading: Reading, ask: Ask): void {
         }),
       )
     case 'M':
-      return takeMailUser(reading, ask)
+      return takeMailUser(reading, option)
     case 'N':
-      return takeName(reading, ask)
+      return takeName(reading, option)
     case 'notify':
-      return honour(reading, ask, signalBefore('USR2', 60))
+      return honour(reading, option, signalBefore('USR2', 60))
     case 'p':
-      return takePriority(reading, ask)
+      return takePriority(reading, option)
     case 'P':
-      return take(reading, ask, readProject(value))
+      return take(reading, option, readProject(value))
     case 'q':
-      return takeQueue(reading, ask)
+      return takeQueue(reading, option)
     case 'r':
-      return yesNo(reading, ask, (rerun) => honour(reading, ask, { rerun }))
+      return yesNo(reading, option, (rerun) => honour(reading, option, { rerun }))
     case 'S':
-      return takeShell(reading, ask)
+      return takeShell(reading, option)
     case 'v':
-      return take(reading, ask, readVariables(value))
+      return take(reading, option, readVariables(value))
     case 'V':
-      return honour(reading, ask, { wholeEnvironment: true })
+      return honour(reading, option, { wholeEnvironment: true })
   }
-  if (takeSwitch(reading, ask)) return
+  if (takeSwitch(reading, option)) return
   const why = entry(ignoredOptions, name)
-  if (why !== undefined) ignore(reading, ask, why)
-  else unsupported(reading, ask, entry(refusedOptions, name) ?? later)
+  if (why !== undefined) ignore(reading, option, why)
+  else unsupported(reading, option, entry(unsupportedOptions, name) ?? notSupported)
 }
 
-/** Until then the job gets more and more urgent there. It is not ended when it starts later. */
-function takeStartBy(reading: Reading, ask: Ask): void {
-  const read = readAs('startBy', readGridEngineBegin(ask.value))
-  take(reading, ask, read.ok ? ok({ ...read.value, late: 'finish' }) : read)
+/**
+ * Handles `-dl`. Grid Engine raises the job's urgency until that time, but does not cancel a job
+ * that starts later.
+ */
+function takeStartBy(reading: Reading, option: Ask): void {
+  const read = readAs('startBy', readGridEngineBegin(option.value))
+  take(reading, option, read.ok ? ok({ ...read.value, late: 'finish' }) : read)
 }
 
-function takeSwitch(reading: Reading, ask: Ask): boolean {
-  const set = (made: Partial<Reading['switches']>): boolean => {
-    reading.switches = { ...reading.switches, ...made }
+function takeSwitch(reading: Reading, option: Ask): boolean {
+  const set = (switches: Partial<Reading['switches']>): boolean => {
+    reading.switches = { ...reading.switches, ...switches }
     return true
   }
-  switch (ask.name) {
+  switch (option.name) {
     case 'terse':
       return set({ parsable: true })
     case 'verify':
       return set({ testOnly: true })
     case 'b':
-      yesNo(reading, ask, (isCommand) => set({ command: isCommand }))
+      yesNo(reading, option, (isCommand) => set({ command: isCommand }))
       return true
     case 'sync':
-      yesNo(reading, ask, (wait) => set({ wait }))
+      yesNo(reading, option, (wait) => set({ wait }))
       return true
     case 'now':
-      yesNo(reading, ask, (now) => {
-        if (now) unsupported(reading, ask, 'no site can promise to start at once')
+      yesNo(reading, option, (now) => {
+        if (now) unsupported(reading, option, 'no site can guarantee an immediate start')
       })
       return true
     case 'clear':
@@ -168,55 +171,57 @@ function takeSwitch(reading: Reading, ask: Ask): boolean {
   return false
 }
 
-function yesNo(reading: Reading, ask: Ask, make: (yes: boolean) => void): void {
-  if (/^(y|yes)$/i.test(ask.value)) make(true)
-  else if (/^(n|no)$/i.test(ask.value)) make(false)
-  else faultOf(reading, ask, 'bad_value', `expected y or n, got '${ask.value}'`)
+function yesNo(reading: Reading, option: Ask, apply: (yes: boolean) => void): void {
+  if (/^(y|yes)$/i.test(option.value)) apply(true)
+  else if (/^(n|no)$/i.test(option.value)) apply(false)
+  else faultOf(reading, option, 'bad_value', `expected y or n, got '${option.value}'`)
 }
 
-/** The first of several `[host]:path` between commas. */
+/** Returns the first path of a comma-separated list of `[host]:path` values. */
 function pathOf(text: string): string {
   return text.split(',')[0]!.replace(/^[A-Za-z0-9_.-]*:/, '')
 }
 
-function takeByTask(reading: Reading, ask: Ask): void {
-  const read = readHoldJid(ask.value, true)
-  take(reading, ask, read)
+function takeByTask(reading: Reading, option: Ask): void {
+  const read = readHoldJid(option.value, true)
+  take(reading, option, read)
   if (read.ok) {
-    const why = 'a task begins only if the same task of the other job was done'
-    note(reading, ask.line, why)
+    const why = 'a task starts only if the corresponding task of the other job succeeded'
+    note(reading, option.line, why)
   }
 }
 
-function takeName(reading: Reading, ask: Ask): void {
-  if (/^[0-9]|[\s/\\@:*?]/.test(ask.value) || ask.value === '') {
-    const form = 'a name that begins with no digit and has no blank and none of / \\ @ : * ?'
-    return take(reading, ask, badValue(form, ask.value, 'name'))
+function takeName(reading: Reading, option: Ask): void {
+  if (/^[0-9]|[\s/\\@:*?]/.test(option.value) || option.value === '') {
+    const form = 'a name that does not start with a digit and contains no spaces or / \\ @ : * ?'
+    return take(reading, option, badValue(form, option.value, 'name'))
   }
-  take(reading, ask, readJobOption('name', ask.value))
+  take(reading, option, readJobOption('name', option.value))
 }
 
-/** From -1023 to 1024, which is one more than a job's priority allows. */
-function takePriority(reading: Reading, ask: Ask): void {
-  if (/^-0*1024$/.test(ask.value)) {
-    return take(reading, ask, badValue('a priority from -1023 to 1024', ask.value))
+/** Parses a priority from -1023 to 1024. The upper end exceeds the maximum job priority by one. */
+function takePriority(reading: Reading, option: Ask): void {
+  if (/^-0*1024$/.test(option.value)) {
+    return take(reading, option, badValue('a priority from -1023 to 1024', option.value))
   }
-  if (/^\+?0*1024$/.test(ask.value)) note(reading, ask.line, 'the priority 1024 counts as 1023')
-  take(reading, ask, readPriority(ask.value))
+  if (/^\+?0*1024$/.test(option.value))
+    note(reading, option.line, 'priority 1024 is treated as 1023')
+  take(reading, option, readPriority(option.value))
 }
 
-/** Any of them would do, so the first that names a queue is taken. */
-function takeQueue(reading: Reading, ask: Ask): void {
-  const [first = ''] = ask.value.split(',')
-  if (/^\*(@\*)?$/.test(first)) return honour(reading, ask, {})
-  if (/[@*?[|&!]/.test(first)) return local(reading, ask, first)
-  noteQueues(reading, ask)
-  take(reading, ask, readQueue(first))
+/** Uses the first queue in the list, since any of them is acceptable. */
+function takeQueue(reading: Reading, option: Ask): void {
+  const [first = ''] = option.value.split(',')
+  if (/^\*(@\*)?$/.test(first)) return honour(reading, option, {})
+  if (/[@*?[|&!]/.test(first)) return local(reading, option, first)
+  noteQueues(reading, option)
+  take(reading, option, readQueue(first))
 }
 
-function takeShell(reading: Reading, ask: Ask): void {
-  const shell = ask.value.split(',').find((part) => !/^[^/]*:/.test(part)) ?? ask.value
-  if (/^\/\S*$/.test(shell)) honour(reading, ask, { shell })
-  else if (/^[A-Za-z0-9._-]+$/.test(shell)) honour(reading, ask, { shell: `/usr/bin/env ${shell}` })
-  else faultOf(reading, ask, 'bad_value', `expected an absolute path, got '${ask.value}'`)
+function takeShell(reading: Reading, option: Ask): void {
+  const shell = option.value.split(',').find((part) => !/^[^/]*:/.test(part)) ?? option.value
+  if (/^\/\S*$/.test(shell)) honour(reading, option, { shell })
+  else if (/^[A-Za-z0-9._-]+$/.test(shell))
+    honour(reading, option, { shell: `/usr/bin/env ${shell}` })
+  else faultOf(reading, option, 'bad_value', `expected an absolute path, got '${option.value}'`)
 }

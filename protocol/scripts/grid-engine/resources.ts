@@ -1,6 +1,6 @@
-// Reads slots, tasks and resources of Grid Engine: `-pe name n[-m]`, `-t n[-m[:s]]`, `-tc n`, `-l`.
-// Memory and GPUs are for each slot. A parallel environment decides where its slots are. None is
-// known here, so they are on one node.
+// Parses the slots, tasks and resources of Grid Engine: `-pe name n[-m]`, `-t n[-m[:s]]`, `-tc n`
+// and `-l`. Memory and GPUs are per slot. A parallel environment determines how its slots are
+// distributed; because none is defined here, all slots are placed on one node.
 
 import { ok } from '../../base/outcome.ts'
 import { badValue, coresMax, integerIn, readArray } from '../options/job-options.ts'
@@ -27,7 +27,7 @@ import {
   type Reading,
 } from '../options/reading.ts'
 
-/** The names under which clusters limit the memory of a slot. */
+/** Resource names that clusters use for the memory limit per slot. */
 const memoryNames = new Set([
   'h_vmem',
   'vf',
@@ -55,27 +55,27 @@ const memoryNames = new Set([
 ])
 const gpuNames = /^(gpus?|ngpus?|gpu_card|gpu_dev|cuda|nvidia|num_gpus)$/
 
-const limit = 'the walltime limits the job'
+const limit = 'the job is limited by its walltime'
 const ignoredResources: Readonly<Record<string, string>> = {
   h_cpu: limit,
   s_cpu: limit,
   h_core: limit,
   s_core: limit,
-  h_stack: "the limits are the host's",
-  s_stack: "the limits are the host's",
-  s_data: "the limits are the host's",
-  h_fsize: "the limits are the host's",
-  s_fsize: "the limits are the host's",
+  h_stack: 'the host sets resource limits',
+  s_stack: 'the host sets resource limits',
+  s_data: 'the host sets resource limits',
+  h_fsize: 'the host sets resource limits',
+  s_fsize: 'the host sets resource limits',
   rerun: 'see -r',
   re: 'see -r',
-  m_core: 'which processors it takes is for the host to decide',
-  np_load_avg: 'the load is for the host to judge',
-  load_avg: 'the load is for the host to judge',
+  m_core: 'the host selects the CPUs',
+  np_load_avg: 'the host manages its own load',
+  load_avg: 'the host manages its own load',
 }
 
-const refusedResources: Readonly<Record<string, string>> = {
-  slots: 'qsub takes slots with -pe only',
-  s: 'qsub takes slots with -pe only',
+const unsupportedResources: Readonly<Record<string, string>> = {
+  slots: 'slots can be requested only with -pe',
+  s: 'slots can be requested only with -pe',
 }
 const hostNames = new Set([
   'arch',
@@ -109,148 +109,155 @@ const hostNames = new Set([
   'seq_no',
 ])
 
-export function resolveGridEngine(reading: Reading, asks: readonly Ask[]): void {
+export function resolveGridEngine(reading: Reading, given: readonly Ask[]): void {
   const slots = takeSlots(
     reading,
-    asks.findLast(({ name }) => name === 'pe'),
+    given.findLast(({ name }) => name === 'pe'),
   )
-  takeTasks(reading, asks)
-  for (const ask of asks) {
-    if (ask.name === 'binding') {
-      ignore(reading, ask, 'which processors it takes is for the host to decide')
+  takeTasks(reading, given)
+  for (const option of given) {
+    if (option.name === 'binding') {
+      ignore(reading, option, 'the host selects the CPUs')
     }
   }
-  const resources = asks.filter(({ name }) => name === 'l').flatMap((ask) => splitOne(reading, ask))
+  const resources = given
+    .filter(({ name }) => name === 'l')
+    .flatMap((option) => splitOne(reading, option))
   const licenses: { name: string; count: number }[] = []
-  const memory: { ask: Ask; mib: number }[] = []
-  const counting = lastWins(reading, resources)
-  takeTimes(reading, counting)
-  for (const ask of counting) {
-    if (/^[hs]_rt$/.test(ask.name)) continue
-    const license = takeResource(reading, ask, { slots, memory })
+  const memory: { option: Ask; mib: number }[] = []
+  const effective = lastWins(reading, resources)
+  takeTimes(reading, effective)
+  for (const option of effective) {
+    if (/^[hs]_rt$/.test(option.name)) continue
+    const license = takeResource(reading, option, { slots, memory })
     if (license) licenses.push(license)
   }
   takeMemory(reading, memory, slots)
   if (licenses.length > 16) {
     const about = resources.at(-1)!
-    faultOf(reading, about, 'bad_value', 'at most 16 kinds of licences are taken')
+    faultOf(reading, about, 'bad_value', 'at most 16 license types are allowed')
   } else if (licenses.length > 0) reading.options.push({ licences: licenses })
 }
 
-/** At the soft limit the script gets SIGUSR1, which ends it unless it says otherwise. */
-function takeTimes(reading: Reading, asks: readonly Ask[]): void {
-  const [hard, soft] = ['h_rt', 's_rt'].map((name) => asks.find((ask) => ask.name === name))
-  const [end, warning] = [hard, soft].map((ask) => ask && readGridEngineTime(ask.value))
+/**
+ * Applies `h_rt` and `s_rt`. At the soft limit the script receives SIGUSR1, which terminates it
+ * unless it handles the signal.
+ */
+function takeTimes(reading: Reading, given: readonly Ask[]): void {
+  const [hard, soft] = ['h_rt', 's_rt'].map((name) => given.find((option) => option.name === name))
+  const [end, warning] = [hard, soft].map((option) => option && readGridEngineTime(option.value))
   if (hard && end) take(reading, hard, end)
   if (!soft || !warning) return
   if (!hard || !warning.ok) return take(reading, soft, warning)
   const left = end?.ok ? end.value.walltimeSeconds! - warning.value.walltimeSeconds! : 0
   if (left > 0 && left < 100_000) honour(reading, soft, signalBefore('USR1', left))
-  else ignore(reading, soft, `the walltime is that of ${hard.written}`)
+  else ignore(reading, soft, `the walltime is set by ${hard.written}`)
 }
 
-/** Several resources may limit the memory: the largest counts. */
+/** Applies the largest of the resources that limit memory. */
 function takeMemory(
   reading: Reading,
-  memory: readonly { ask: Ask; mib: number }[],
+  memory: readonly { option: Ask; mib: number }[],
   slots: number,
 ): void {
   if (memory.length === 0) return
-  const most = memory.reduce((a, b) => (b.mib > a.mib ? b : a))
-  for (const { ask } of memory) {
-    if (ask !== most.ask) ignore(reading, ask, `the memory is that of ${most.ask.written}`)
+  const largest = memory.reduce((a, b) => (b.mib > a.mib ? b : a))
+  for (const { option } of memory) {
+    if (option !== largest.option)
+      ignore(reading, option, `the memory is set by ${largest.option.written}`)
   }
-  honour(reading, most.ask, { memoryMib: most.mib * slots })
+  honour(reading, largest.option, { memoryMib: largest.mib * slots })
 }
 
-function splitOne(reading: Reading, ask: Ask): Ask[] {
-  return ask.value.split(',').flatMap((part) => {
+function splitOne(reading: Reading, option: Ask): Ask[] {
+  return option.value.split(',').flatMap((part) => {
     const match = /^([A-Za-z_][A-Za-z0-9_.-]*)\s*(?:(=)(?!=)\s*([^]*))?$/.exec(part.trim())
-    const written = `${ask.written} ${match?.[1] ?? part.slice(0, 60)}`
+    const written = `${option.written} ${match?.[1] ?? part.slice(0, 60)}`
     if (!match) {
-      faultOf(reading, ask, 'bad_value', `expected name=value such as h_rt=1:0:0, got '${part}'`)
+      faultOf(reading, option, 'bad_value', `expected name=value such as h_rt=1:0:0, got '${part}'`)
       return []
     }
-    // A resource without a value is true.
-    return [{ name: match[1]!, value: match[3] ?? 'TRUE', line: ask.line, written }]
+    // A resource without a value is a boolean set to true.
+    return [{ name: match[1]!, value: match[3] ?? 'TRUE', line: option.line, written }]
   })
 }
 
 interface Within {
   readonly slots: number
-  readonly memory: { ask: Ask; mib: number }[]
+  readonly memory: { option: Ask; mib: number }[]
 }
 
-/** An unknown resource with an integer counts as a licence. */
+/** Applies one resource. An unknown resource with an integer value is returned as a license. */
 function takeResource(
   reading: Reading,
-  ask: Ask,
+  option: Ask,
   { slots, memory }: Within,
 ): { name: string; count: number } | undefined {
-  const { name, value } = ask
+  const { name, value } = option
   if (memoryNames.has(name)) {
     const mib = gridEngineMib(value)
-    if (mib.ok) memory.push({ ask, mib: mib.value })
-    else faultOf(reading, ask, 'bad_value', mib.refusal.detail)
+    if (mib.ok) memory.push({ option, mib: mib.value })
+    else faultOf(reading, option, 'bad_value', mib.refusal.detail)
     return undefined
   }
   if (gpuNames.test(name)) {
     const gpus = /^true$/i.test(value) ? 1 : integerIn(value, { min: 0, max: 1_024 })
-    if (gpus === undefined) faultOf(reading, ask, 'bad_value', `expected a number, got '${value}'`)
-    else honour(reading, ask, gpus === 0 ? {} : { gpus: gpus * slots })
+    if (gpus === undefined)
+      faultOf(reading, option, 'bad_value', `expected a number, got '${value}'`)
+    else honour(reading, option, gpus === 0 ? {} : { gpus: gpus * slots })
     return undefined
   }
   if (/^gpu_?type$/.test(name)) {
-    if (/[*?|&!()[\]]/.test(value)) local(reading, ask)
-    else honour(reading, ask, { gpuModel: value })
+    if (/[*?|&!()[\]]/.test(value)) local(reading, option)
+    else honour(reading, option, { gpuModel: value })
     return undefined
   }
   const why = entry(ignoredResources, name)
   if (why !== undefined) {
-    ignore(reading, ask, why)
+    ignore(reading, option, why)
     return undefined
   }
   if (/^excl(usive)?$/.test(name)) {
-    const whole = /^(true|1)$/i.test(value) && alone(reading, ask, { cores: slots > 1 })
-    // Memory that the script names comes later, and overrides this.
+    const whole = /^(true|1)$/i.test(value) && alone(reading, option, { cores: slots > 1 })
+    // An explicit memory request is applied later, and overrides this.
     if (whole) reading.options.push({ cores: whole.cores, memoryMib: whole.memoryMib })
     return undefined
   }
-  const never = entry(refusedResources, name)
-  if (never !== undefined) {
-    unsupported(reading, ask, never)
+  const rejection = entry(unsupportedResources, name)
+  if (rejection !== undefined) {
+    unsupported(reading, option, rejection)
     return undefined
   }
   const count = countIn(value, coresMax)
   if (hostNames.has(name) || count === undefined) {
-    local(reading, ask)
+    local(reading, option)
     return undefined
   }
-  honour(reading, ask, {})
-  cameFrom(reading, 'licences', ask)
+  honour(reading, option, {})
+  cameFrom(reading, 'licences', option)
   return { name, count: Math.min(coresMax, count * slots) }
 }
 
-/** `smp 4`, `orte* 4-8`, `mpi -8`, `mpi 4-`: takes the smallest number that is enough. */
-function takeSlots(reading: Reading, ask: Ask | undefined): number {
-  if (!ask) return 1
-  const [environment = '', range = ''] = ask.value.split(' ')
+/** Parses `smp 4`, `orte* 4-8`, `mpi -8` or `mpi 4-`, and uses the minimum number of slots. */
+function takeSlots(reading: Reading, option: Ask | undefined): number {
+  if (!option) return 1
+  const [environment = '', range = ''] = option.value.split(' ')
   const least = leastOf(range)
   if (least === undefined) {
     const form = 'a number of slots such as 4 or 4-8'
-    faultOf(reading, ask, 'bad_value', `expected ${form}, got '${range}'`)
+    faultOf(reading, option, 'bad_value', `expected ${form}, got '${range}'`)
     return 1
   }
-  honour(reading, ask, { cores: least })
+  honour(reading, option, { cores: least })
   if (least > 1 && !/smp|shm|openmp|omp|thread|serial|multicore/i.test(environment)) {
-    const why = `where the slots of ${environment} lie is not said: all lie on one node`
-    note(reading, ask.line, why)
+    const why = `the allocation rule of ${environment} is unknown; all slots are placed on one node`
+    note(reading, option.line, why)
   }
   return least
 }
 
 /**
- * The smallest number in `4`, `4-8`, `8-4`, `-8`, `4-` and lists of them; undefined: none of these.
+ * Returns the minimum of `4`, `4-8`, `8-4`, `-8`, `4-` or a list of these; undefined if invalid.
  */
 function leastOf(range: string): number | undefined {
   let least = coresMax
@@ -265,23 +272,31 @@ function leastOf(range: string): number | undefined {
   return least
 }
 
-function takeTasks(reading: Reading, asks: readonly Ask[]): void {
-  const ask = asks.findLast(({ name }) => name === 't')
-  const limitAsk = asks.findLast(({ name }) => name === 'tc')
-  const atOnce = limitAsk ? integerIn(limitAsk.value, { min: 0, max: 100_000 }) : 0
+function takeTasks(reading: Reading, given: readonly Ask[]): void {
+  const option = given.findLast(({ name }) => name === 't')
+  const limitOption = given.findLast(({ name }) => name === 'tc')
+  const atOnce = limitOption ? integerIn(limitOption.value, { min: 0, max: 100_000 }) : 0
   if (atOnce === undefined) {
-    faultOf(reading, limitAsk!, 'bad_value', `expected a number, got '${limitAsk!.value}'`)
-  } else if (ask && !/^0(-|$)/.test(ask.value)) {
-    take(reading, ask, readTasks(ask.value, atOnce))
-    if (limitAsk) take(reading, limitAsk, ok({}))
-  } else if (limitAsk && !ask) {
-    faultOf(reading, limitAsk, 'bad_value', 'it needs -t')
-  } else if (ask) {
-    faultOf(reading, ask, 'bad_value', `expected task numbers from 1, got '${ask.value}'`)
+    faultOf(reading, limitOption!, 'bad_value', `expected a number, got '${limitOption!.value}'`)
+  } else if (option && !/^0(-|$)/.test(option.value)) {
+    take(reading, option, readTasks(option.value, atOnce))
+    if (limitOption) take(reading, limitOption, ok({}))
+  } else if (limitOption && !option) {
+    faultOf(reading, limitOption, 'bad_value', 'requires -t')
+  } else if (option) {
+    faultOf(
+      reading,
+      option,
+      'bad_value',
+      `expected task numbers of at least 1, got '${option.value}'`,
+    )
   }
 }
 
-/** One range. As qsub does, turns 10-1 around and takes a list that is a range, such as 1,3,5. */
+/**
+ * Parses one task range. Like qsub, reverses 10-1, and accepts a list that forms a range, such as
+ * 1,3,5.
+ */
 function readTasks(text: string, atOnce: number): ReturnType<typeof readRun> {
   const list = text.replace(/,$/, '').split(',').map(ascending).join(',')
   if (!list.includes(',')) return readRun(list, atOnce)
@@ -292,7 +307,7 @@ function readTasks(text: string, atOnce: number): ReturnType<typeof readRun> {
   const isRun =
     tasks.length === 1 ||
     tasks.every(([from, to], i) => from === to && (i === 0 || from - tasks[i - 1]![0] === gap))
-  if (!isRun) return badValue('one run of tasks such as 1-100 or 1-99:2', text)
+  if (!isRun) return badValue('a single task range such as 1-100 or 1-99:2', text)
   return ok({ array: { tasks, atOnce } })
 }
 

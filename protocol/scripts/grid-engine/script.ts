@@ -1,7 +1,7 @@
-// Reads a Grid Engine script and the arguments of qsub, as qsub (8.1.9) reads them. `#$` stands in
-// the first column of any line, and the line ends at its next `#`. Each line is a list of words of
-// its own, and every word must belong to an option, which is written in full. The last of equal
-// options counts, and of resources the last of each name.
+// Parses a Grid Engine script and the arguments of qsub, as qsub 8.1.9 does. `#$` may start any
+// line, in the first column, and the directive ends at the next `#`. Each line is a separate
+// argument list. Every word must belong to an option, and options cannot be abbreviated. The last
+// occurrence of an option or resource wins.
 
 import {
   faultOf,
@@ -19,7 +19,7 @@ import { beginsWithOtherDash } from '../options/script-lines.ts'
 import { treatGridEngineOption } from './options.ts'
 import { resolveGridEngine } from './resources.ts'
 
-/** How many words follow each option. */
+/** The number of arguments of each option. */
 export const gridEngineWords: Readonly<Record<string, number>> = Object.fromEntries([
   ...(
     '@ a A ac ar b binding c ckpt C dc display dl e h hold_jid hold_jid_ad i j js jsv jc l m ' +
@@ -35,58 +35,58 @@ export const gridEngineWords: Readonly<Record<string, number>> = Object.fromEntr
 
 export function readGridEngine(input: DialectInput): Reading {
   const reading = newReading(input)
-  const command = input.args === undefined ? [] : commandAsks(reading, input.args)
+  const command = input.args === undefined ? [] : commandOptions(reading, input.args)
   const prefix = command.findLast(({ name }) => name === 'C')?.value ?? '#$'
-  const script = scriptAsks(reading, input.script ?? '', prefix)
-  const { asks: defaults } = readWords(reading, input.defaults ?? [], { line: 0, prefix: '' })
+  const script = scriptOptions(reading, input.script ?? '', prefix)
+  const { given: defaults } = readWords(reading, input.defaults ?? [], { line: 0, prefix: '' })
   const all = cleared(reading, [...defaults, ...script, ...command])
   const { hard, soft } = bySoftness(all)
-  for (const ask of soft) ignore(reading, ask, 'a soft request is a wish')
+  for (const option of soft) ignore(reading, option, 'soft requests are only preferences')
   const isList = (name: string): boolean => /^(l|v|hold_jid|hold_jid_ad|ac|m|M)$/.test(name)
   const rest: Ask[] = []
-  for (const ask of lastWins(reading, hard, isList)) {
-    if (/^(l|pe|t|tc|binding)$/.test(ask.name)) rest.push(ask)
-    else treatGridEngineOption(reading, ask)
+  for (const option of lastWins(reading, hard, isList)) {
+    if (/^(l|pe|t|tc|binding)$/.test(option.name)) rest.push(option)
+    else treatGridEngineOption(reading, option)
   }
   resolveGridEngine(reading, rest)
   return reading
 }
 
-function scriptAsks(reading: Reading, script: string, prefix: string): Ask[] {
+function scriptOptions(reading: Reading, script: string, prefix: string): Ask[] {
   if (prefix === '') return []
   return script.split('\n').flatMap((text, index) => {
     if (!text.startsWith(prefix)) return []
     const line = index + 1
     const found = lineWords(text.slice(prefix.length).split('#')[0]!)
-    return readWords(reading, found, { line, prefix }).asks
+    return readWords(reading, found, { line, prefix }).given
   })
 }
 
-function commandAsks(reading: Reading, args: readonly string[]): Ask[] {
-  const { asks, rest } = readWords(reading, args, { line: 0, prefix: '' })
+function commandOptions(reading: Reading, args: readonly string[]): Ask[] {
+  const { given, rest } = readWords(reading, args, { line: 0, prefix: '' })
   reading.operands = rest
-  return asks
+  return given
 }
 
 function readWords(
   reading: Reading,
   found: readonly string[],
   { line, prefix }: { line: number; prefix: string },
-): { asks: Ask[]; rest: readonly string[] } {
-  const asks: Ask[] = []
+): { given: Ask[]; rest: readonly string[] } {
+  const given: Ask[] = []
   for (let at = 0; at < found.length; at++) {
     const word = found[at]!
     if (line === 0 && (word === '--' || !word.startsWith('-') || word === '-')) {
-      return { asks, rest: found.slice(word === '--' ? at + 1 : at) }
+      return { given, rest: found.slice(word === '--' ? at + 1 : at) }
     }
     if (beginsWithOtherDash(word)) {
       otherDash(reading, { line, written: prefix }, word)
-      return { asks, rest: [] }
+      return { given, rest: [] }
     }
     if (!word.startsWith('-') || word === '-' || word === '--') {
-      const detail = `'${word.slice(0, 60)}' belongs to no option: qsub refuses the line`
+      const detail = `'${word.slice(0, 60)}' is not part of any option; qsub rejects this line`
       faultOf(reading, { line, written: prefix }, 'stray_word', detail)
-      return { asks, rest: [] }
+      return { given, rest: [] }
     }
     const name = word.slice(1)
     const written = writtenAs(prefix, line, word)
@@ -94,22 +94,22 @@ function readWords(
     if (count === undefined) {
       const known = Object.keys(gridEngineWords).map((one) => `-${one}`)
       unknownOption(reading, { line, written }, word, known)
-      // What follows may be its value.
+      // Skip the following words, which may be its value.
       while (at + 1 < found.length && !found[at + 1]!.startsWith('-')) at++
       continue
     }
     const values = found.slice(at + 1, at + 1 + count)
-    if (name === 'h') asks.push({ name, value: 'u', line, written })
-    else if (name === 'binding') at += takeBinding(asks, found.slice(at + 1), { line, written })
+    if (name === 'h') given.push({ name, value: 'u', line, written })
+    else if (name === 'binding') at += takeBinding(given, found.slice(at + 1), { line, written })
     else if (values.length < count) {
-      faultOf(reading, { line, written }, 'missing_value', 'a value is missing')
-      return { asks, rest: [] }
+      faultOf(reading, { line, written }, 'missing_value', 'missing value')
+      return { given, rest: [] }
     } else {
-      asks.push({ name, value: values.join(' '), line, written })
+      given.push({ name, value: values.join(' '), line, written })
       at += count
     }
   }
-  return { asks, rest: [] }
+  return { given, rest: [] }
 }
 
 interface At {
@@ -117,36 +117,37 @@ interface At {
   readonly written: string
 }
 
-/** `[env|pe|set] strategy`. */
-function takeBinding(asks: Ask[], next: readonly string[], { line, written }: At): number {
+/** Parses `-binding [env|pe|set] strategy`. Returns the number of words consumed. */
+function takeBinding(given: Ask[], next: readonly string[], { line, written }: At): number {
   const many = /^(env|pe|set)$/.test(next[0] ?? '') ? 2 : 1
-  asks.push({ name: 'binding', value: next.slice(0, many).join(' '), line, written })
+  given.push({ name: 'binding', value: next.slice(0, many).join(' '), line, written })
   return many
 }
 
-/** -clear drops the options before it. */
-function cleared(reading: Reading, asks: readonly Ask[]): Ask[] {
-  const last = asks.findLastIndex(({ name }) => name === 'clear')
-  for (const ask of asks.slice(0, Math.max(0, last))) ignore(reading, ask, '-clear forgets it')
-  return asks.slice(last + 1)
+/** Drops the options that precede the last -clear. */
+function cleared(reading: Reading, given: readonly Ask[]): Ask[] {
+  const last = given.findLastIndex(({ name }) => name === 'clear')
+  for (const option of given.slice(0, Math.max(0, last)))
+    ignore(reading, option, 'it is reset by -clear')
+  return given.slice(last + 1)
 }
 
-/** -soft and -hard are for the -l and -q after them, until the other one comes. */
-function bySoftness(asks: readonly Ask[]): { hard: Ask[]; soft: Ask[] } {
+/** Separates hard and soft requests. -soft and -hard apply to all following -l and -q options. */
+function bySoftness(given: readonly Ask[]): { hard: Ask[]; soft: Ask[] } {
   const [hard, soft]: [Ask[], Ask[]] = [[], []]
   let isSoft = false
-  for (const ask of asks) {
-    if (ask.name === 'soft') isSoft = true
-    else if (ask.name === 'hard') isSoft = false
-    else if (isSoft && /^[lq]$/.test(ask.name)) soft.push(ask)
-    else hard.push(ask)
+  for (const option of given) {
+    if (option.name === 'soft') isSoft = true
+    else if (option.name === 'hard') isSoft = false
+    else if (isSoft && /^[lq]$/.test(option.name)) soft.push(option)
+    else hard.push(option)
   }
   return { hard, soft }
 }
 
 /**
- * Splits a line at blanks, as qsub does. From the first quote on, the rest of the line is one word
- * (a quote that ends one begins the next), and all quotes are removed.
+ * Splits a line at whitespace, as qsub does. From the first quote on, the rest of the line is one
+ * word (a closing quote also opens the next string), and all quotes are removed.
  */
 function lineWords(text: string): string[] {
   const quote = text.search(/["']/)

@@ -1,4 +1,4 @@
-// Reads the options of LSF's bsub, except for slots, memory and resources (resources.ts).
+// Parses the options of LSF's bsub, except for slots, memory and resources (resources.ts).
 
 import { ok } from '../../base/outcome.ts'
 import { readAs, readLsfBegin } from '../options/begin-time.ts'
@@ -27,12 +27,12 @@ import {
   type Reading,
 } from '../options/reading.ts'
 
-const hostLimit = "the limits are the host's"
-const placement = 'which of its nodes and processors it takes is for the host to decide'
+const hostLimit = 'the host sets resource limits'
+const placement = 'the host selects the nodes and CPUs'
 const ignoredOptions: Readonly<Record<string, string>> = {
   notify: notTold,
   C: hostLimit,
-  c: 'the walltime limits the job',
+  c: 'the job is limited by its walltime',
   D: hostLimit,
   F: hostLimit,
   S: hostLimit,
@@ -49,39 +49,39 @@ const ignoredOptions: Readonly<Record<string, string>> = {
   jsm: placement,
   ln_mem: placement,
   ln_slots: placement,
-  eptl: 'a pending job is announced until --start-within',
+  eptl: 'the pending time is limited by --start-within',
   freq: placement,
-  G: 'accounts are the ' + "federation's: see --allocation",
-  g: 'jobs are grouped by their names',
-  Jd: 'a note for people',
-  json: 'it is for the submitting ' + 'command',
-  L: 'a script is run by its interpreter',
-  mig: 'a running task is not moved',
+  G: 'accounts are managed by the federation; see --allocation',
+  g: 'jobs are grouped by name',
+  Jd: 'it is only a comment',
+  json: 'it applies only to the submission command',
+  L: 'scripts always run with their interpreter',
+  mig: 'running tasks are not migrated',
   network: placement,
-  pack: 'it is for the submitting command',
-  ptl: 'a pending job is announced until --start-within',
+  pack: 'it applies only to the submission command',
+  ptl: 'the pending time is limited by --start-within',
   jobaff: placement,
   step_cgroup: placement,
   smt: placement,
-  We: 'the walltime is the one of -W',
-  wt: 'no warning is sent before the walltime ends',
-  ti: 'the queue is the policy of each site',
-  wa: 'no warning is sent before the walltime ends',
+  We: 'the walltime is set by -W',
+  wt: 'no warning is sent before the walltime expires',
+  ti: 'each site sets its own queue policy',
+  wa: 'no warning is sent before the walltime expires',
   core_isolation: placement,
-  Q: 'a task that fails is not started again',
-  rnc: 'tries are counted by the home',
-  U: 'a reservation is of one cluster: the job waits for its turn',
-  V: 'it is for the submitting command',
+  Q: 'failed tasks are not requeued',
+  rnc: 'the home site counts attempts',
+  U: 'reservations are cluster-specific; the job is queued normally',
+  V: 'it applies only to the submission command',
 }
 
-const later = 'cannot be honoured'
+const notSupported = 'not supported'
 const localOptions = /^(a|app|clusters|hostfile|Lp|m|sla)$/
-const interactive = 'a job of a script is not interactive'
-const refusedOptions: Readonly<Record<string, string>> = {
-  data: 'bring files with #GRID --in',
-  E: `${later}: begin the script with that command`,
-  Ep: `${later}: end the script with that command`,
-  f: 'bring files with #GRID --in, and results with #GRID --out',
+const interactive = 'batch jobs are not interactive'
+const unsupportedOptions: Readonly<Record<string, string>> = {
+  data: 'stage input files with #GRID --in',
+  E: `${notSupported}: run that command at the start of the script`,
+  Ep: `${notSupported}: run that command at the end of the script`,
+  f: 'stage input files with #GRID --in, and output files with #GRID --out',
   I: interactive,
   IS: interactive,
   ISp: interactive,
@@ -91,135 +91,137 @@ const refusedOptions: Readonly<Record<string, string>> = {
   Is: interactive,
   XF: interactive,
   tty: interactive,
-  i: 'standard input is empty; bring the file with #GRID --in and redirect it in the script',
-  is: 'standard input is empty; bring the file with #GRID --in and redirect it in the script',
-  k: `${later}: no checkpoints are made`,
-  s: `${later}; a task gets SIGTERM at its walltime, and SIGKILL some time after`,
+  i: 'standard input is empty; stage the file with #GRID --in and redirect it in the script',
+  is: 'standard input is empty; stage the file with #GRID --in and redirect it in the script',
+  k: `${notSupported}: checkpointing is not available`,
+  s: `${notSupported}; a task receives SIGTERM at its time limit, and SIGKILL after a grace period`,
 }
 
-export function treatLsfOption(reading: Reading, ask: Ask): void {
-  const { name, value } = ask
+export function treatLsfOption(reading: Reading, option: Ask): void {
+  const { name, value } = option
   switch (name) {
     case 'a':
-      return takeStarter(reading, ask)
+      return takeStarter(reading, option)
     case 'b':
-      return take(reading, ask, readLsfBegin(value))
+      return take(reading, option, readLsfBegin(value))
     case 'cwd':
       return take(
         reading,
-        ask,
+        option,
         readPath(value, (workDirectory) => ({ workDirectory })),
       )
     case 'e':
     case 'eo':
       return take(
         reading,
-        ask,
+        option,
         readPath(value, (stderrPath) => ({ stderrPath, appendStderr: name === 'e' })),
       )
     case 'o':
     case 'oo':
       return take(
         reading,
-        ask,
+        option,
         readPath(value, (stdoutPath) => ({ stdoutPath, appendStdout: name === 'o' })),
       )
     case 'env':
-      return takeEnvironment(reading, ask)
+      return takeEnvironment(reading, option)
     case 'H':
-      return honour(reading, ask, { hold: true })
+      return honour(reading, option, { hold: true })
     case 'J':
-      return takeName(reading, ask)
+      return takeName(reading, option)
     case 'B':
-      return honour(reading, ask, { notify: ['start'] })
+      return honour(reading, option, { notify: ['start'] })
     case 'N':
-      return honour(reading, ask, { notify: ['end'] })
+      return honour(reading, option, { notify: ['end'] })
     case 'Ne':
-      return honour(reading, ask, { notify: ['fail'] })
+      return honour(reading, option, { notify: ['fail'] })
     case 'u':
-      return takeMailUser(reading, ask)
+      return takeMailUser(reading, option)
     case 'K':
       reading.switches = { ...reading.switches, wait: true }
       return
     case 'outdir':
-      return ignore(reading, ask, 'results are put where gridnode fetch is told to')
+      return ignore(reading, option, "choose the output directory when you run 'gridnode fetch'")
     case 'P':
-      return take(reading, ask, readProject(value))
+      return take(reading, option, readProject(value))
     case 'q':
-      noteQueues(reading, ask)
-      return take(reading, ask, readFirstQueue(value))
+      noteQueues(reading, option)
+      return take(reading, option, readFirstQueue(value))
     case 'r':
-      return honour(reading, ask, { rerun: true })
+      return honour(reading, option, { rerun: true })
     case 'rn':
-      return honour(reading, ask, { rerun: false })
+      return honour(reading, option, { rerun: false })
     case 'sp':
-      return takePriority(reading, ask)
+      return takePriority(reading, option)
     case 't':
       note(
         reading,
-        ask.line,
-        'a task that could not end by then is not started, and one that ' + 'runs is not ended',
+        option.line,
+        'a task that cannot finish by this time is not started, but a running task is not ' +
+          'terminated',
       )
-      return take(reading, ask, readAs('deadline', readLsfBegin(value)))
+      return take(reading, option, readAs('deadline', readLsfBegin(value)))
     case 'W':
-      return take(reading, ask, readLsfTime(value))
+      return take(reading, option, readLsfTime(value))
     case 'w':
-      return take(reading, ask, readLsfDependency(value))
+      return take(reading, option, readLsfDependency(value))
     case 'Zs':
-      return honour(reading, ask, {})
+      return honour(reading, option, {})
   }
   const why = entry(ignoredOptions, name)
-  if (why !== undefined) ignore(reading, ask, why)
-  else if (localOptions.test(name)) local(reading, ask)
-  else unsupported(reading, ask, entry(refusedOptions, name) ?? later)
+  if (why !== undefined) ignore(reading, option, why)
+  else if (localOptions.test(name)) local(reading, option)
+  else unsupported(reading, option, entry(unsupportedOptions, name) ?? notSupported)
 }
 
-/** The script starts MPI itself. Other programs that change a submission belong to one cluster. */
-function takeStarter(reading: Reading, ask: Ask): void {
-  if (/^(\w*mpi\w*|mpich\w*|mvapich\w*|poe)$/i.test(ask.value)) {
-    ignore(reading, ask, 'how processes are started is for the script')
+/** Handles `-a`. The script starts MPI itself; other submission filters are cluster-specific. */
+function takeStarter(reading: Reading, option: Ask): void {
+  if (/^(\w*mpi\w*|mpich\w*|mvapich\w*|poe)$/i.test(option.value)) {
+    ignore(reading, option, 'the script starts its own processes')
   } else {
-    local(reading, ask)
+    local(reading, option)
   }
 }
 
-/** `name`, `name[1-10:2,20]%5`, `[1-10]`. */
-function takeName(reading: Reading, ask: Ask): void {
-  const match = /^([^[\]]*)(?:\[([0-9,:\s-]+)\]\s*(?:%\s*([0-9]+))?)?$/.exec(ask.value.trim())
+/** Parses `name`, `name[1-10:2,20]%5` or `[1-10]`. */
+function takeName(reading: Reading, option: Ask): void {
+  const match = /^([^[\]]*)(?:\[([0-9,:\s-]+)\]\s*(?:%\s*([0-9]+))?)?$/.exec(option.value.trim())
   if (!match) {
-    return take(reading, ask, badValue('a name, or name[1-10:2]%5 for an array', ask.value))
+    return take(reading, option, badValue('a name, or name[1-10:2]%5 for an array', option.value))
   }
   const [, before = '', list, limit] = match
   const name = before.trim()
-  if (name !== '') take(reading, ask, readJobOption('name', name))
+  if (name !== '') take(reading, option, readJobOption('name', name))
   if (list === undefined) return
   const text = `${list.replaceAll(/\s/g, '')}${limit === undefined ? '' : `%${limit}`}`
   if (/^0|,0/.test(text)) {
-    return take(reading, ask, badValue('task numbers from 1', ask.value))
+    return take(reading, option, badValue('task numbers of at least 1', option.value))
   }
   const array = readArray(text)
-  if (!array.ok) return take(reading, ask, array)
+  if (!array.ok) return take(reading, option, array)
   reading.options.push(array.value)
-  cameFrom(reading, 'array', ask)
-  if (name === '') reading.settings.push({ line: ask.line, option: ask.written, value: ask.value })
+  cameFrom(reading, 'array', option)
+  if (name === '')
+    reading.settings.push({ line: option.line, option: option.written, value: option.value })
 }
 
-/** `all`, `none`, or names with or without values; `~NAME` excludes one. */
-function takeEnvironment(reading: Reading, ask: Ask): void {
-  const parts = ask.value.split(',').map((part) => part.trim())
+/** Parses `all`, `none`, or names with optional values. `~NAME` entries are skipped. */
+function takeEnvironment(reading: Reading, option: Ask): void {
+  const parts = option.value.split(',').map((part) => part.trim())
   const isWhole = parts.some((part) => part === 'all')
   const named = parts.filter((part) => part !== 'all' && part !== 'none' && !part.startsWith('~'))
   const read = readVariables(named.join(','))
-  if (!read.ok) return take(reading, ask, read)
-  take(reading, ask, ok({ ...read.value, ...(isWhole && { wholeEnvironment: true }) }))
+  if (!read.ok) return take(reading, option, read)
+  take(reading, option, ok({ ...read.value, ...(isWhole && { wholeEnvironment: true }) }))
 }
 
-/** The larger, the sooner. Jobs without a priority come last. */
-function takePriority(reading: Reading, ask: Ask): void {
-  const value = integerIn(ask.value, { min: 1, max: 2 ** 31 })
+/** Higher values run first, and all of them before jobs without a priority. */
+function takePriority(reading: Reading, option: Ask): void {
+  const value = integerIn(option.value, { min: 1, max: 2 ** 31 })
   if (value === undefined) {
-    faultOf(reading, ask, 'bad_value', `expected a number from 1, got '${ask.value}'`)
+    faultOf(reading, option, 'bad_value', `expected a positive integer, got '${option.value}'`)
   } else {
-    honour(reading, ask, { priority: Math.min(2_047, 1_024 + value) })
+    honour(reading, option, { priority: Math.min(2_047, 1_024 + value) })
   }
 }

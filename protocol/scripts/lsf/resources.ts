@@ -1,8 +1,8 @@
-// Reads slots, memory and resources of bsub: `-n min[,max]`, `-M` (KB), `-gpu`, and the sections of
-// -R: `rusage[mem=4000:lic=1]` (MB), `span[hosts=1]`, `span[ptile=8]`, `affinity[core(4)]`,
-// `select[mem>4000]`; several hosts of different kinds as `1*{…}+8*{…}`. An amount is that of a
-// host, or with `/task` of a slot, with `/job` of the whole job. An option that orders hosts is
-// advice. One that names attributes of one cluster is refused.
+// Parses the slots, memory and resources of bsub: `-n min[,max]`, `-M` (KB), `-gpu`, and the
+// sections of -R: `rusage[mem=4000:lic=1]` (MB), `span[hosts=1]`, `span[ptile=8]`,
+// `affinity[core(4)]`, `select[mem>4000]`, and compound requirements such as `1*{…}+8*{…}`. Amounts
+// are per host, or per slot with `/task`, or per job with `/job`. Sections that rank hosts are
+// advisory and are ignored. Cluster-specific attributes are rejected.
 
 import { divUp } from '../../base/units.ts'
 import { coresMax, integerIn, type ChunkOption, type JobOptions } from '../options/job-options.ts'
@@ -22,7 +22,7 @@ import {
   type Reading,
 } from '../options/reading.ts'
 
-/** An amount for each host, for each slot (`/task`) and for the whole job (`/job`). */
+/** Amounts per host, per slot (`/task`) and per job (`/job`). */
 interface Amount {
   readonly host: number
   readonly task: number
@@ -32,11 +32,11 @@ interface Amount {
 type Method = keyof Amount
 
 interface Demands {
-  /** Slots of a host; 0 = not given. */
+  /** Slots per host; 0 if not specified. */
   readonly ptile: number
   readonly oneHost: boolean
   readonly memory: Amount
-  /** Free memory that `select` asks of a host. It counts where no memory is reserved. */
+  /** Free memory that `select` requires of a host. It applies only if no memory is reserved. */
   readonly freeMib: number
   readonly coresPerSlot: number
   readonly gpus: Amount
@@ -50,11 +50,11 @@ interface License {
 }
 
 const requirementsMax = 4_096
-/** Less than a shell and a program need. */
+/** Less memory than this is too little for a shell and a program. */
 const tinyMib = 64
 
 const none: Amount = { host: 0, task: 0, job: 0 }
-const nothing: Demands = {
+const noDemands: Demands = {
   ptile: 0,
   oneHost: false,
   memory: none,
@@ -64,57 +64,57 @@ const nothing: Demands = {
   licences: [],
 }
 
-function larger(so: Amount, of: Method, count: number): Amount {
-  return { ...so, [of]: Math.max(so[of], count) }
+function larger(current: Amount, of: Method, count: number): Amount {
+  return { ...current, [of]: Math.max(current[of], count) }
 }
 
-/** The amount of a host with `tasks` of all `slots`. */
+/** Returns the amount for a host that has `tasks` of the job's `slots`. */
 function shareOf({ host, task, job }: Amount, tasks: number, slots: number): number {
   return Math.max(host, task * tasks, divUp(job * tasks, slots))
 }
 
-export function resolveLsf(reading: Reading, asks: readonly Ask[]): void {
+export function resolveLsf(reading: Reading, given: readonly Ask[]): void {
   const before = reading.faults.length
-  const hosts = asks.find(({ name }) => name === 'hl')
-  if (hosts) ignore(reading, hosts, 'memory is limited by the host that runs it')
-  const said = slotsOf(
+  const hosts = given.find(({ name }) => name === 'hl')
+  if (hosts) ignore(reading, hosts, 'the host enforces the memory limit')
+  const requestedSlots = slotsOf(
     reading,
-    asks.find(({ name }) => name === 'n'),
+    given.find(({ name }) => name === 'n'),
   )
   const nodes = nodesOf(
     reading,
-    asks.find(({ name }) => name === 'nnodes'),
+    given.find(({ name }) => name === 'nnodes'),
   )
   const byNodes =
-    asks.find(({ name }) => name === 'nnodes') ?? asks.find(({ name }) => name === 'x')
-  const whole = byNodes && alone(reading, byNodes, { cores: said !== undefined })
-  const slots = whole ? whole.cores * nodes : said
+    given.find(({ name }) => name === 'nnodes') ?? given.find(({ name }) => name === 'x')
+  const whole = byNodes && alone(reading, byNodes, { cores: requestedSlots !== undefined })
+  const slots = whole ? whole.cores * nodes : requestedSlots
   const limit = limitOf(
     reading,
-    asks.find(({ name }) => name === 'M'),
+    given.find(({ name }) => name === 'M'),
   )
   const gpus = gpusOf(
     reading,
-    asks.find(({ name }) => name === 'gpu'),
+    given.find(({ name }) => name === 'gpu'),
   )
-  const all = asks.filter(({ name }) => name === 'R')
+  const all = given.filter(({ name }) => name === 'R')
   const compound = all.find(({ value }) => /^\s*[0-9]*\s*\*?\s*\{/.test(value))
   const plain = all
-    .filter((ask) => ask !== compound)
-    .reduce((demands, ask) => readSections(reading, ask, ask.value, demands), nothing)
+    .filter((option) => option !== compound)
+    .reduce((demands, option) => readSections(reading, option, option.value, demands), noDemands)
   const spread = whole
     ? { ...plain, ptile: whole.cores, oneHost: false, coresPerSlot: 1 }
     : nodes > 1 && slots
       ? { ...plain, ptile: divUp(slots, nodes), oneHost: false }
       : plain
-  const asked = compound
+  const requestedChunks = compound
     ? compoundChunks(reading, compound, { limit, gpus })
     : slotChunks(slots ?? 1, spread, { limit, gpus })
-  const chunks = whole ? asked.map((chunk) => wholeChunk(whole, chunk)) : asked
-  const [first] = asks.filter(({ name }) => /^(n|nnodes|x|R|M|gpu)$/.test(name))
+  const chunks = whole ? requestedChunks.map((chunk) => wholeChunk(whole, chunk)) : requestedChunks
+  const [first] = given.filter(({ name }) => /^(n|nnodes|x|R|M|gpu)$/.test(name))
   if (!first) return
-  const fault = layoutFault(chunks)
-  if (fault !== undefined) faultOf(reading, first, 'bad_value', fault)
+  const error = layoutFault(chunks)
+  if (error !== undefined) faultOf(reading, first, 'bad_value', error)
   if (reading.faults.length > before) return
   const hostsOf = chunks.reduce((sum, { nodes: many }) => sum + many, 0)
   const times = { host: hostsOf, task: slots ?? 1, job: 1 }
@@ -122,7 +122,7 @@ export function resolveLsf(reading: Reading, asks: readonly Ask[]): void {
     name,
     count: Math.min(coresMax, count * times[of]),
   }))
-  conclude(reading, asks, { chunks, slots, licences: licenses })
+  conclude(reading, given, { chunks, slots, licences: licenses })
 }
 
 interface Concluded {
@@ -133,7 +133,7 @@ interface Concluded {
 
 function conclude(
   reading: Reading,
-  asks: readonly Ask[],
+  given: readonly Ask[],
   { chunks, slots, licences }: Concluded,
 ): void {
   const options = layoutOptions(chunks)
@@ -142,112 +142,112 @@ function conclude(
   const merged: JobOptions = { ...shown, ...(licences.length > 0 && { licences }) }
   reading.options.push(merged)
   const from = (...names: readonly string[]): Ask | undefined =>
-    names.flatMap((one) => asks.find(({ name }) => one === name) ?? [])[0]
+    names.flatMap((one) => given.find(({ name }) => one === name) ?? [])[0]
   const sources: readonly (readonly [keyof JobOptions, Ask | undefined])[] = [
     ['chunks', from('n', 'nnodes', 'R')],
     ['cores', from('n', 'nnodes', 'x', 'R')],
-    ['memoryMib', memoryAsk(asks) ?? from('nnodes', 'x')],
+    ['memoryMib', memoryOption(given) ?? from('nnodes', 'x')],
     ['gpus', from('gpu', 'R')],
     ['licences', from('R')],
   ]
-  for (const [key, ask] of sources) {
-    if (ask && (merged[key] !== undefined || (merged.chunks && key !== 'licences'))) {
-      cameFrom(reading, key, ask)
+  for (const [key, option] of sources) {
+    if (option && (merged[key] !== undefined || (merged.chunks && key !== 'licences'))) {
+      cameFrom(reading, key, option)
     }
   }
-  for (const ask of asks) {
-    if (/^(x|hl|nnodes)$/.test(ask.name)) continue
-    reading.settings.push({ line: ask.line, option: ask.written, value: ask.value })
+  for (const option of given) {
+    if (/^(x|hl|nnodes)$/.test(option.name)) continue
+    reading.settings.push({ line: option.line, option: option.written, value: option.value })
   }
-  const memory = memoryAsk(asks)
+  const memory = memoryOption(given)
   if (memory && chunks.some(({ memoryMib }) => memoryMib > 0 && memoryMib < tinyMib)) {
     const least = chunks[0]!.memoryMib
     note(
       reading,
       memory.line,
-      `so little memory (${least} MiB) is meant as LSF comes, which ` +
-        'counts -M in KB and rusage in MB; where your cluster does otherwise, write the unit: 4GB',
+      `only ${least} MiB of memory is requested, because LSF by default reads -M in KB and ` +
+        'rusage in MB; if your cluster differs, specify the unit: 4GB',
     )
   }
-  const saysOfWhat = memory && /\bmem\s*=[^,:\]]*\/(host|job|task)/.test(memory.value)
-  if (memory?.name === 'R' && !saysOfWhat && (slots ?? 1) > 1) {
+  const hasScope = memory && /\bmem\s*=[^,:\]]*\/(host|job|task)/.test(memory.value)
+  if (memory?.name === 'R' && !hasScope && (slots ?? 1) > 1) {
     note(
       reading,
       memory.line,
-      'the memory is that of a host, as LSF comes; where your cluster ' +
-        'counts it for each slot, say the whole with --memory',
+      'memory is per host, as is the LSF default; if your cluster counts it per slot, specify ' +
+        'the total with --memory',
     )
   }
 }
 
-function memoryAsk(asks: readonly Ask[]): Ask | undefined {
+function memoryOption(given: readonly Ask[]): Ask | undefined {
   return (
-    asks.find(({ name, value }) => name === 'R' && /\bmem\b/.test(value)) ??
-    asks.find(({ name }) => name === 'M')
+    given.find(({ name, value }) => name === 'R' && /\bmem\b/.test(value)) ??
+    given.find(({ name }) => name === 'M')
   )
 }
 
-/** The number of -nnodes; 1 without. */
-function nodesOf(reading: Reading, ask: Ask | undefined): number {
-  const nodes = ask ? countIn(ask.value, nodesMax) : 1
+/** Returns the value of -nnodes, which defaults to 1. */
+function nodesOf(reading: Reading, option: Ask | undefined): number {
+  const nodes = option ? countIn(option.value, nodesMax) : 1
   if (nodes === undefined) {
     const form = `a number from 1 to ${nodesMax}`
-    faultOf(reading, ask!, 'bad_value', `expected ${form}, got '${ask!.value}'`)
+    faultOf(reading, option!, 'bad_value', `expected ${form}, got '${option!.value}'`)
   }
   return nodes ?? 1
 }
 
-/** `4` or `4,8`: takes the smallest number. */
-function slotsOf(reading: Reading, ask: Ask | undefined): number | undefined {
-  if (!ask) return undefined
-  const match = /^([0-9]+)(?:,([0-9]*))?$/.exec(ask.value.replaceAll(' ', ''))
+/** Parses `4` or `4,8`, and uses the minimum. */
+function slotsOf(reading: Reading, option: Ask | undefined): number | undefined {
+  if (!option) return undefined
+  const match = /^([0-9]+)(?:,([0-9]*))?$/.exec(option.value.replaceAll(' ', ''))
   const least = match && countIn(match[1]!, coresMax)
   if (least && (!match[2] || Number(match[2]) >= least)) return least
   const form = 'a number of slots such as 4 or 4,8'
-  faultOf(reading, ask, 'bad_value', `expected ${form}, got '${ask.value}'`)
+  faultOf(reading, option, 'bad_value', `expected ${form}, got '${option.value}'`)
   return undefined
 }
 
-function limitOf(reading: Reading, ask: Ask | undefined): number {
-  if (!ask) return 0
-  const read = lsfMib(ask.value.replace(/!$/, ''), 1_024)
+function limitOf(reading: Reading, option: Ask | undefined): number {
+  if (!option) return 0
+  const read = lsfMib(option.value.replace(/!$/, ''), 1_024)
   if (read.ok) return read.value
-  faultOf(reading, ask, 'bad_value', read.refusal.detail)
+  faultOf(reading, option, 'bad_value', read.refusal.detail)
   return 0
 }
 
-/** `num=2:mode=exclusive_process:mps=no…`, `num=1/task`; `-` is one of a host. */
-function gpusOf(reading: Reading, ask: Ask | undefined): Amount {
-  if (!ask) return none
+/** Parses `num=2:mode=exclusive_process:mps=no…` or `num=1/task`. `-` means one GPU per host. */
+function gpusOf(reading: Reading, option: Ask | undefined): Amount {
+  if (!option) return none
   let gpus: Amount = { ...none, host: 1 }
-  if (ask.value === '-') return gpus
-  for (const part of ask.value.split(':')) {
+  if (option.value === '-') return gpus
+  for (const part of option.value.split(':')) {
     if (part.trim() === '') continue
     const [name = '', value = ''] = part.trim().split('=')
     if (name === 'num') {
       const match = /^([0-9]+)(?:\/(host|task))?$/.exec(value.trim())
       const count = match && countIn(match[1]!, 1_024)
       if (count) gpus = { ...none, [match[2] ?? 'host']: count }
-      else faultOf(reading, ask, 'bad_value', `expected num=2 or num=1/task, got '${part}'`)
+      else faultOf(reading, option, 'bad_value', `expected num=2 or num=1/task, got '${part}'`)
     } else if (name === 'gmodel') {
       reading.options.push({ gpuModel: value.split('-')[0]! })
-      cameFrom(reading, 'gpuModel', ask)
+      cameFrom(reading, 'gpuModel', option)
     } else if (/^(gmem|glink|gtile|nvlink|mig|block)$/.test(name)) {
-      local(reading, { ...ask, written: `${ask.written} ${name}` })
+      local(reading, { ...option, written: `${option.written} ${name}` })
     } else if (!/^(mode|mps|j_exclusive|aff|gvendor)$/.test(name)) {
-      faultOf(reading, ask, 'bad_value', `expected num=2:mode=shared, got '${part}'`)
+      faultOf(reading, option, 'bad_value', `expected num=2:mode=shared, got '${part}'`)
     }
   }
   return gpus
 }
 
 interface Others {
-  /** MiB of -M. */
+  /** The value of -M, in MiB. */
   readonly limit: number
   readonly gpus: Amount
 }
 
-/** Without a span all slots are on one host. */
+/** Distributes slots over hosts. Without a span, all slots are on one host. */
 function slotChunks(slots: number, demands: Demands, { limit, gpus }: Others): ChunkOption[] {
   const { ptile, oneHost, memory, freeMib, coresPerSlot } = demands
   const piles = filled(slots, ptile === 0 || oneHost ? slots : ptile)
@@ -262,35 +262,36 @@ function slotChunks(slots: number, demands: Demands, { limit, gpus }: Others): C
   })
 }
 
-/** `1*{span[hosts=1] rusage[mem=100]} + 8*{…}`: slots of each kind. */
-function compoundChunks(reading: Reading, ask: Ask, others: Others): ChunkOption[] {
+/** Parses a compound requirement such as `1*{span[hosts=1] rusage[mem=100]} + 8*{…}`. */
+function compoundChunks(reading: Reading, option: Ask, others: Others): ChunkOption[] {
   const chunks: ChunkOption[] = []
-  for (const text of ask.value.split('+')) {
+  for (const text of option.value.split('+')) {
     const match = /^\s*(?:([0-9]+)\s*\*)?\s*\{([^{}]*)\}\s*$/.exec(text)
     const slots = match && countIn(match[1] ?? '1', coresMax)
     if (!match || !slots) {
-      faultOf(reading, ask, 'bad_value', `expected 1*{…}+8*{…}, got '${text.trim()}'`)
+      faultOf(reading, option, 'bad_value', `expected 1*{…}+8*{…}, got '${text.trim()}'`)
       return []
     }
-    const demands = readSections(reading, ask, match[2]!, nothing)
-    if (demands.licences.length > 0) unsupported(reading, ask, 'licences are asked for outside { }')
+    const demands = readSections(reading, option, match[2]!, noDemands)
+    if (demands.licences.length > 0)
+      unsupported(reading, option, 'licenses must be requested outside { }')
     for (const chunk of slotChunks(slots, demands, others)) chunks.push(chunk)
   }
   return chunks
 }
 
-/** Reads the sections of one -R. What comes before the first is a select. */
-function readSections(reading: Reading, ask: Ask, text: string, so: Demands): Demands {
+/** Parses the sections of one -R. Text outside any section is treated as `select`. */
+function readSections(reading: Reading, option: Ask, text: string, current: Demands): Demands {
   if (text.length > requirementsMax) {
-    faultOf(reading, ask, 'bad_value', `at most ${requirementsMax} characters are taken`)
-    return so
+    faultOf(reading, option, 'bad_value', `at most ${requirementsMax} characters are allowed`)
+    return current
   }
-  let demands = so
+  let demands = current
   const pattern = /([a-z]+)\s*\[([^\]]*)\]/g
   const bare = text.replaceAll(pattern, ' ').trim()
-  if (bare !== '') demands = readSelect(reading, ask, bare, demands)
+  if (bare !== '') demands = readSelect(reading, option, bare, demands)
   for (const [, name = '', body = ''] of text.matchAll(pattern)) {
-    const own = { ...ask, written: `${ask.written} ${name}` }
+    const own = { ...option, written: `${option.written} ${name}` }
     switch (name) {
       case 'select':
         demands = readSelect(reading, own, body, demands)
@@ -307,7 +308,7 @@ function readSections(reading: Reading, ask: Ask, text: string, so: Demands): De
       case 'order':
       case 'same':
       case 'cu':
-        ignore(reading, own, 'which hosts it takes is for the host site to decide')
+        ignore(reading, own, 'the host site selects the nodes')
         break
       default:
         faultOf(reading, own, 'bad_value', `expected select[], rusage[] or span[], got '${name}[]'`)
@@ -316,22 +317,22 @@ function readSections(reading: Reading, ask: Ask, text: string, so: Demands): De
   return demands
 }
 
-/** Free memory is read; conditions that are true anywhere are passed over. */
-function readSelect(reading: Reading, ask: Ask, text: string, so: Demands): Demands {
-  let demands = so
+/** Extracts the free memory condition, and ignores conditions that any host satisfies. */
+function readSelect(reading: Reading, option: Ask, text: string, current: Demands): Demands {
+  let demands = current
   for (const part of text.split('&&').map((one) => one.trim().replace(/^\(([^()]*)\)$/, '$1'))) {
     const memory = /^(?:mem|maxmem)\s*(?:>=?|==?)\s*([0-9.]+\s*[kmgtKMGT]?[bB]?)$/.exec(part)
     if (memory) {
       const read = lsfMib(memory[1]!, 2 ** 20)
       if (read.ok) demands = { ...demands, freeMib: Math.max(demands.freeMib, read.value) }
-      else faultOf(reading, ask, 'bad_value', read.refusal.detail)
+      else faultOf(reading, option, 'bad_value', read.refusal.detail)
     } else if (/^(type\s*==?\s*(any|local)|1|(ut|r15s|r1m|mem)\s*<.*|swp\s*>.*)?$/.test(part)) {
-      const why = `${part}: which hosts it takes is for the site to decide`
-      if (part !== '') ignore(reading, ask, why)
+      const why = `${part}: the host site selects the nodes`
+      if (part !== '') ignore(reading, option, why)
     } else if (/^n?gpus?(_[a-z]+)?\s*>=?\s*[0-9]+$/.test(part)) {
-      ignore(reading, ask, `${part}: GPUs are asked for with -gpu or rusage`)
+      ignore(reading, option, `${part}: request GPUs with -gpu or rusage`)
     } else {
-      local(reading, ask, part)
+      local(reading, option, part)
     }
   }
   return demands
@@ -341,13 +342,13 @@ const usagePattern =
   /^([A-Za-z_][A-Za-z0-9_.@-]*)\s*=\s*([0-9.]+\s*[A-Za-z]{0,2})(?:\/(host|job|task))?$/
 const gpuNames = /^(ngpus_(physical|excl_p|excl_t)|ngpus|gpus?)$/
 
-/** `mem=4000:lic=1,lic2=2`. A resource that is freed after a time is reserved for the whole run. */
-function readUsage(reading: Reading, ask: Ask, text: string, so: Demands): Demands {
+/** Parses `mem=4000:lic=1,lic2=2`. A resource with a duration is reserved for the entire run. */
+function readUsage(reading: Reading, option: Ask, text: string, current: Demands): Demands {
   if (text.includes('||')) {
-    unsupported(reading, ask, 'alternatives cannot be asked for: name one')
-    return so
+    unsupported(reading, option, 'alternatives are not supported; specify only one')
+    return current
   }
-  let demands = so
+  let demands = current
   for (const part of text
     .split(/[,:]/)
     .map((one) => one.trim())
@@ -356,22 +357,26 @@ function readUsage(reading: Reading, ask: Ask, text: string, so: Demands): Deman
     const [, name = '', value = '', method] = match ?? []
     const of = method as Method | undefined
     if (/^(duration|decay)$/.test(name)) {
-      ignore(reading, { ...ask, written: `${ask.written} ${name}` }, 'all is reserved to the end')
+      ignore(
+        reading,
+        { ...option, written: `${option.written} ${name}` },
+        'resources are reserved for the entire run',
+      )
     } else if (name === 'mem') {
       const read = lsfMib(value, 2 ** 20)
       if (read.ok) {
         demands = { ...demands, memory: larger(demands.memory, of ?? 'host', read.value) }
-      } else faultOf(reading, ask, 'bad_value', read.refusal.detail)
+      } else faultOf(reading, option, 'bad_value', read.refusal.detail)
     } else if (/^(swp|tmp|r15s|r1m|r15m|ut|pg|io|ls|it|scratch|localdisk)$/.test(name)) {
-      local(reading, ask, name)
+      local(reading, option, name)
     } else {
       const count = integerIn(value, { min: 0, max: coresMax })
       if (!match || count === undefined) {
-        faultOf(reading, ask, 'bad_value', `expected mem=4000 or a licence's count, got '${part}'`)
+        faultOf(reading, option, 'bad_value', `expected mem=4000 or a license count, got '${part}'`)
       } else if (gpuNames.test(name)) {
         demands = { ...demands, gpus: larger(demands.gpus, of ?? 'host', count) }
       } else if (/^ngpus_(shared|prohibited)$/.test(name)) {
-        if (count > 0) sharedGpus(reading, ask, name)
+        if (count > 0) sharedGpus(reading, option, name)
       } else if (count > 0) {
         const license = { name, count, of: of ?? 'job' }
         demands = { ...demands, licences: [...demands.licences, license] }
@@ -381,16 +386,16 @@ function readUsage(reading: Reading, ask: Ask, text: string, so: Demands): Deman
   return demands
 }
 
-/** The number of jobs that share a GPU, which no site can promise; LSF has dropped it, too. */
-function sharedGpus(reading: Reading, ask: Ask, name: string): void {
+/** Rejects shared GPUs, which no site can guarantee. LSF has also dropped this resource. */
+function sharedGpus(reading: Reading, option: Ask, name: string): void {
   const detail =
-    `${name} counts parts of GPUs: ask for whole ones with -gpu num=1 (#GRID --gpus ` +
-    'counts over it)'
-  unlessSaid(reading, ask, { reason: 'unsupported', detail, unless: ['gpus'] })
+    `${name} requests fractions of GPUs; request entire GPUs with -gpu num=1 (or override it ` +
+    'with #GRID --gpus)'
+  unlessSaid(reading, option, { reason: 'unsupported', detail, unless: ['gpus'] })
 }
 
-function readSpan(reading: Reading, ask: Ask, text: string, so: Demands): Demands {
-  let demands = so
+function readSpan(reading: Reading, option: Ask, text: string, current: Demands): Demands {
+  let demands = current
   for (const part of text.split(/[,\s]+/).filter((one) => one !== '')) {
     const match = /^(hosts|ptile|stripe|block)=(-?[0-9]+)$/.exec(part)
     const count = match ? Number(match[2]) : 0
@@ -399,23 +404,23 @@ function readSpan(reading: Reading, ask: Ask, text: string, so: Demands): Demand
     else if (match && /^(ptile|stripe)$/.test(match[1]!) && count >= 1) {
       demands = { ...demands, ptile: count }
     } else if (match && match[1] === 'block' && count >= 1) {
-      ignore(reading, ask, 'a host may have several blocks')
-    } else faultOf(reading, ask, 'bad_value', `expected hosts=1 or ptile=N, got '${part}'`)
+      ignore(reading, option, 'a host may have several blocks')
+    } else faultOf(reading, option, 'bad_value', `expected hosts=1 or ptile=N, got '${part}'`)
   }
   return demands
 }
 
-/** `core(4)`, `thread(2)`: the number for each slot. The host decides how they are bound. */
-function readAffinity(reading: Reading, ask: Ask, text: string, so: Demands): Demands {
+/** Parses `core(4)` or `thread(2)` as a count per slot. The host determines the binding. */
+function readAffinity(reading: Reading, option: Ask, text: string, current: Demands): Demands {
   const match = /^\s*(core|thread|socket|numa)\s*(?:\(\s*([0-9]+)[^)]*\))?/.exec(text)
   const count = match && countIn(match[2] ?? '1', 1_024)
   if (!match || !count) {
-    faultOf(reading, ask, 'bad_value', `expected core(4), got '${text}'`)
-    return so
+    faultOf(reading, option, 'bad_value', `expected core(4), got '${text}'`)
+    return current
   }
   if (/^(socket|numa)$/.test(match[1]!)) {
-    unsupported(reading, ask, 'whole sockets cannot be asked for: say how many cores')
-    return so
+    unsupported(reading, option, 'entire sockets cannot be requested; specify a number of cores')
+    return current
   }
-  return { ...so, coresPerSlot: Math.max(so.coresPerSlot, count) }
+  return { ...current, coresPerSlot: Math.max(current.coresPerSlot, count) }
 }

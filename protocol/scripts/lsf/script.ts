@@ -1,10 +1,10 @@
-// Reads an LSF script and the arguments of bsub, as bsub reads them. `# BSUB`, with any blanks, may
-// stand on any line and has an option after it. All lines together are one list of words, which
-// ends at a word that belongs to no option. A word that begins with # ends its line. A value may be
-// joined to its option.
+// Parses an LSF script and the arguments of bsub, as bsub does. `# BSUB`, with optional whitespace,
+// may appear on any line and must be followed by an option. All lines form one argument list, which
+// ends at the first word that is not part of an option. A word that starts with # ends its line. A
+// value may be attached to its option.
 //
-// The command line overrides the script. Of several -n, -W, -M and the like the first counts;
-// several -R are merged.
+// The command line overrides the script. For repeated options such as -n, -W and -M, the first
+// wins; multiple -R options are merged.
 
 import {
   faultOf,
@@ -23,7 +23,7 @@ import { beginsWithOtherDash, continued, otherDashes } from '../options/script-l
 import { treatLsfOption } from './options.ts'
 import { resolveLsf } from './resources.ts'
 
-/** Options of bsub 10.1; those with a value have a colon. */
+/** The options of bsub 10.1. A colon marks those that take a value. */
 export const lsfOptions: ReadonlyMap<string, boolean> = new Map(
   (
     'a: alloc_flags: app: ar B b: C: c: clusters: cn_cu: cn_mem: core_isolation: csm: cwd: D: ' +
@@ -37,70 +37,70 @@ export const lsfOptions: ReadonlyMap<string, boolean> = new Map(
     .map((word) => [word.replace(':', ''), word.endsWith(':')] as const),
 )
 
-/** The longest first, as `-oofile` is -oo. */
+/** Sorted longest first, so that `-oofile` matches -oo. */
 const byLength = [...lsfOptions.keys()].toSorted((a, b) => b.length - a.length || (a < b ? -1 : 1))
 
 const ofNodes = /^(n|nnodes|R|M|gpu|x|hl)$/
 
 export function readLsf(input: DialectInput): Reading {
   const reading = newReading(input)
-  const command = input.args === undefined ? [] : commandAsks(reading, input.args)
-  const script = input.script === undefined ? [] : scriptAsks(reading, input.script)
+  const command = input.args === undefined ? [] : commandOptions(reading, input.args)
+  const script = input.script === undefined ? [] : scriptOptions(reading, input.script)
   const isList = (name: string): boolean => /^(R|f|a)$/.test(name)
-  // bsub uses an option of the script only if the command line does not have it.
-  const said = new Set(command.filter(({ name }) => !isList(name)).map(subjectOf))
-  const silent = script.filter((ask) => {
-    const isSaid = said.has(subjectOf(ask))
-    if (isSaid) overridden(reading, ask, 'the command line says otherwise, and counts')
-    return !isSaid
+  // bsub uses an option from the script only if it is not on the command line.
+  const onCommandLine = new Set(command.filter(({ name }) => !isList(name)).map(subjectOf))
+  const remaining = script.filter((option) => {
+    const isOverridden = onCommandLine.has(subjectOf(option))
+    if (isOverridden) overridden(reading, option, 'the command line overrides it')
+    return !isOverridden
   })
   const weakest = readWords(
     reading,
     (input.defaults ?? []).map((text) => ({ text, line: 0 })),
   )
   const nodes: Ask[] = []
-  for (const ask of firstWins(reading, [...command, ...silent, ...weakest.asks], isList)) {
-    if (ofNodes.test(ask.name)) nodes.push(ask)
-    else treatLsfOption(reading, ask)
+  for (const option of firstWins(reading, [...command, ...remaining, ...weakest.given], isList)) {
+    if (ofNodes.test(option.name)) nodes.push(option)
+    else treatLsfOption(reading, option)
   }
   resolveLsf(reading, nodes)
   return reading
 }
 
-/** `-o` and `-oo` name the same file, and so do `-e` and `-eo`. */
+/** `-o` and `-oo` set the same file, and so do `-e` and `-eo`. */
 function subjectOf({ name }: Ask): string {
   return name === 'oo' || name === 'eo' ? name.slice(0, 1) : name
 }
 
 const directive = new RegExp(`^\\s*#\\s*BSUB\\s*(?=[-${otherDashes}])`)
 
-function scriptAsks(reading: Reading, script: string): Ask[] {
+function scriptOptions(reading: Reading, script: string): Ask[] {
   const words: OptionWord[] = []
   const lines = script.split('\n')
   for (let index = 0; index < lines.length; index++) {
     const line = index + 1
     const first = lines[index]!
-    // Only a line that begins with # and has BSUB is continued by a backslash.
-    const goesOn = first.startsWith('#') && first.includes('BSUB')
-    const { text, more } = goesOn ? continued(lines, index) : { text: first, more: 0 }
+    // A backslash continues a line only if the line starts with # and contains BSUB.
+    const mayContinue = first.startsWith('#') && first.includes('BSUB')
+    const { text, more } = mayContinue ? continued(lines, index) : { text: first, more: 0 }
     index += more
     const match = directive.exec(text)
     if (!match) continue
     for (const word of lsfWords(text.slice(match[0].length))) words.push({ text: word, line })
   }
-  return readWords(reading, words).asks
+  return readWords(reading, words).given
 }
 
-function commandAsks(reading: Reading, args: readonly string[]): Ask[] {
-  const { asks, rest } = readWords(
+function commandOptions(reading: Reading, args: readonly string[]): Ask[] {
+  const { given, rest } = readWords(
     reading,
     args.map((text) => ({ text, line: 0 })),
   )
   reading.operands = rest.map(({ text }) => text)
-  return asks
+  return given
 }
 
-/** Words between blanks; one that begins with a quote goes on to the next; # ends the line. */
+/** Splits a line at whitespace. A quoted word extends to its closing quote, and # ends the line. */
 function lsfWords(text: string): string[] {
   const words: string[] = []
   const last = { '"': text.lastIndexOf('"'), "'": text.lastIndexOf("'") }
@@ -134,15 +134,15 @@ function lsfWords(text: string): string[] {
 function readWords(
   reading: Reading,
   words: readonly OptionWord[],
-): { asks: Ask[]; rest: readonly OptionWord[] } {
-  const asks: Ask[] = []
+): { given: Ask[]; rest: readonly OptionWord[] } {
+  const given: Ask[] = []
   for (let at = 0; at < words.length; at++) {
     const { text, line } = words[at]!
     if (!/^-./.test(text)) {
       if (line > 0) strayWord(reading, words.slice(at))
-      return { asks, rest: words.slice(at) }
+      return { given, rest: words.slice(at) }
     }
-    if (text === '--') return { asks, rest: words.slice(at + 1) }
+    if (text === '--') return { given, rest: words.slice(at + 1) }
     const word = text.slice(1)
     const exact = lsfOptions.has(word)
     const name = exact ? word : byLength.find((one) => word.startsWith(one) && lsfOptions.get(one))
@@ -150,31 +150,31 @@ function readWords(
     if (name === undefined) {
       const known = [...lsfOptions.keys()].map((one) => `-${one}`)
       unknownOption(reading, { line, written }, text, known)
-      // What follows may be its value.
+      // Skip the next word, which may be its value.
       if (words[at + 1]?.line === line && !words[at + 1]!.text.startsWith('-')) at++
       continue
     }
     if (lsfOptions.get(name) === false) {
-      asks.push({ name, value: '', line, written })
+      given.push({ name, value: '', line, written })
       continue
     }
     const value = exact ? words[++at]?.text : word.slice(name.length)
-    if (value !== undefined) asks.push({ name, value, line, written })
-    else faultOf(reading, { line, written }, 'missing_value', 'a value is missing')
+    if (value !== undefined) given.push({ name, value, line, written })
+    else faultOf(reading, { line, written }, 'missing_value', 'missing value')
   }
-  return { asks, rest: [] }
+  return { given, rest: [] }
 }
 
-/** bsub stops reading here, without a message. */
+/** Reports a word that is not part of an option. bsub silently stops parsing at such a word. */
 function strayWord(reading: Reading, rest: readonly OptionWord[]): void {
   const [first, ...others] = rest
   const { line, text } = first!
   const dashed = rest.find((word) => beginsWithOtherDash(word.text))
   if (dashed) return otherDash(reading, { line: dashed.line, written: '#BSUB' }, dashed.text)
   if (!others.some((word) => word.text.startsWith('-'))) {
-    reading.ignored.push({ line, option: '#BSUB', why: `'${text}' belongs to no option` })
+    reading.ignored.push({ line, option: '#BSUB', why: `'${text}' is not part of any option` })
     return
   }
-  const detail = `'${text}' belongs to no option: bsub would read none of the options after it`
+  const detail = `'${text}' is not part of any option; bsub would ignore all options after it`
   faultOf(reading, { line, written: '#BSUB' }, 'stray_word', detail)
 }

@@ -1,6 +1,5 @@
-// Reads when a job may begin, in the format of each scheduler: relative to the submission, or a
-// local time with missing parts. Missing parts are filled in by the submitter's clock, which
-// `nextTime` is given.
+// Parses a job's begin time in each scheduler's format: either relative to submission, or a partial
+// local time. `nextTime` completes a partial time from the submitter's clock.
 
 import { ok, type Outcome } from '../../base/outcome.ts'
 import { badValue, type BadValue, type BeginOption, type JobOptions } from './job-options.ts'
@@ -26,20 +25,23 @@ const unitSeconds: readonly (readonly [name: string, seconds: number])[] = [
 ]
 const secondsMax = 366 * 86_400
 
-/** Slurm: now+1hour, 16:00, noon, tomorrow, 2030-01-20T12:34:00, 01/20/30-12:34, 0120. */
+/**
+ * Parses Slurm's forms: now+1hour, 16:00, noon, tomorrow, 2030-01-20T12:34:00, 01/20/30-12:34,
+ * 0120.
+ */
 export function readSlurmBegin(text: string): Read {
   const form = 'a time such as now+1hour, 16:00, tomorrow or 2030-01-20T12:34:00'
-  const words = text.trim().toLowerCase()
-  const relative = /^now(?:\s*\+\s*([0-9]{1,9})\s*([a-z]*))?$/.exec(words)
+  const normalized = text.trim().toLowerCase()
+  const relative = /^now(?:\s*\+\s*([0-9]{1,9})\s*([a-z]*))?$/.exec(normalized)
   if (relative) {
     const unit = relative[2] ?? ''
     const factor = unit === '' ? 1 : unitSeconds.find(([name]) => name.startsWith(unit))?.[1]
     const seconds = Number(relative[1] ?? '0') * (factor ?? secondsMax + 1)
     return seconds > secondsMax ? badValue(form, text) : ok({ begin: { kind: 'in', seconds } })
   }
-  const iso = /^([0-9]{4})-([0-9]{2})-([0-9]{2})(?:t(.+))?$/.exec(words)
+  const iso = /^([0-9]{4})-([0-9]{2})-([0-9]{2})(?:t(.+))?$/.exec(normalized)
   if (iso) return dated(text, form, { date: [iso[1], iso[2], iso[3]], clock: iso[4] })
-  const parts = words.split(/[\s-]+/)
+  const parts = normalized.split(/[\s-]+/)
   const clock = parts.find((part) => clockOf(part) !== undefined)
   const day = parts.find((part) => part !== clock)
   if (parts.length > 2 || (parts.length === 2 && (!clock || !day))) return badValue(form, text)
@@ -55,7 +57,7 @@ export function readSlurmBegin(text: string): Read {
   return badValue(form, text)
 }
 
-/** The same time as another option: until when a job has to be done, say. */
+/** Reuses a parsed begin time for another option, such as the deadline. */
 export function readAs(key: 'deadline' | 'startBy', read: Read): Read {
   return read.ok ? ok({ [key]: read.value.begin! }) : read
 }
@@ -105,7 +107,7 @@ function clockOf(text: string): Clock | undefined {
   return clock.hour < 24 && clock.minute < 60 && clock.second < 60 ? clock : undefined
 }
 
-/** PBS: [[[[CC]YY]MM]DD]hhmm[.SS]. */
+/** Parses the PBS form [[[[CC]YY]MM]DD]hhmm[.SS]. */
 export function readPosixBegin(text: string): Read {
   const form = 'a time such as 2030 (today or tomorrow), 06121530 or 203006121530.00'
   const match = /^((?:[0-9]{2}){2,6})(?:\.([0-9]{2}))?$/.exec(text.trim())
@@ -134,13 +136,13 @@ export function readPosixBegin(text: string): Read {
   )
 }
 
-/** Grid Engine: [[CC]YY]MMDDhhmm[.SS]. */
+/** Parses the Grid Engine form [[CC]YY]MMDDhhmm[.SS]. */
 export function readGridEngineBegin(text: string): Read {
   if (/^([0-9]{2}){4,6}(\.[0-9]{2})?$/.test(text)) return readPosixBegin(text)
   return badValue('a time such as 06121530 or 203006121530.00', text)
 }
 
-/** LSF: [[[year:]month:]day:]hour:minute. */
+/** Parses the LSF form [[[year:]month:]day:]hour:minute. */
 export function readLsfBegin(text: string): Read {
   const form = '[[month:]day:]hour:minute such as 20:30 or 6:12:20:30'
   if (!/^[0-9]{1,4}(:[0-9]{1,2}){1,4}$/.test(text.trim())) return badValue(form, text)
@@ -162,7 +164,7 @@ export function readLsfBegin(text: string): Read {
 
 function checked(begin: BeginOption & { kind: 'at' }, text: string, form: string): Read {
   const { year = 2_000, month = 1, day = 1, hour, minute, second } = begin
-  const fits =
+  const isValid =
     year >= 1_970 &&
     year < 2_200 &&
     month >= 1 &&
@@ -172,12 +174,12 @@ function checked(begin: BeginOption & { kind: 'at' }, text: string, form: string
     hour < 24 &&
     minute < 60 &&
     second < 60
-  return fits ? ok({ begin }) : badValue(form, text)
+  return isValid ? ok({ begin }) : badValue(form, text)
 }
 
 /**
- * The next time that fits; `now` is the submitter's. Months and days may exceed their range: a
- * calendar carries them over.
+ * Returns the next matching time after `now`, the submitter's local time. The month and day may
+ * overflow; the caller's date arithmetic normalizes them.
  */
 export function nextTime(begin: BeginOption & { readonly kind: 'at' }, now: LocalTime): LocalTime {
   const { hour, minute, second } = begin

@@ -1,6 +1,6 @@
-// Reads what a job waits for, in the format of each scheduler. Jobs are named as their submitter
-// knows them: by a decimal or hexadecimal id, or by name where the dialect allows it. The
-// submitting command looks them up.
+// Parses job dependencies in each scheduler's syntax. Jobs are identified as the submitter wrote
+// them: by decimal or hexadecimal id, or by name if the dialect allows it. The submission command
+// resolves them.
 
 import { ok, type Outcome } from '../../base/outcome.ts'
 import {
@@ -17,10 +17,10 @@ type Kind = DependencyOption['kind']
 const dependenciesMax = 256
 const textMax = 4_096
 const jobPattern = /^[A-Za-z0-9_.[\]-]{1,128}$/
-/** With * and ? for names that are alike. */
+/** Names may contain the wildcards * and ?. */
 const namePattern = /^[^\s,]{1,128}$/
 
-function made(
+function dependenciesOf(
   list: readonly DependencyOption[],
   { any }: { readonly any: boolean },
   text: string,
@@ -37,7 +37,10 @@ const slurmKinds: ReadonlyMap<string, Kind> = new Map([
   ['aftercorr', 'aftercorr'],
 ])
 
-/** Slurm: `afterok:1:2,afterany:3` all, `…?…` any, `after:1+10` minutes, `singleton`, `1:2`. */
+/**
+ * Parses Slurm's forms: `afterok:1:2,afterany:3` (all), `…?…` (any), `after:1+10` (minutes),
+ * `singleton` and `1:2`.
+ */
 export function readSlurmDependency(text: string): Read {
   const form = 'a list such as afterok:12:13,afterany:14 (or with ? for any), or singleton'
   const any = text.includes('?')
@@ -56,12 +59,12 @@ export function readSlurmDependency(text: string): Read {
     for (const one of jobs) {
       const match = /^([^+]+)(?:\+([0-9]{1,6}))?$/.exec(one)
       const minutes = Number(match?.[2] ?? '0')
-      const fits = match && jobPattern.test(match[1]!) && minutes <= 366 * 1_440
-      if (!fits) return badValue(form, text)
+      const isValid = match && jobPattern.test(match[1]!) && minutes <= 366 * 1_440
+      if (!isValid) return badValue(form, text)
       list.push({ kind, job: match[1]!, delaySeconds: minutes * 60 })
     }
   }
-  return made(list, { any }, text)
+  return dependenciesOf(list, { any }, text)
 }
 
 const pbsKinds: ReadonlyMap<string, Kind> = new Map([
@@ -76,39 +79,43 @@ const pbsKinds: ReadonlyMap<string, Kind> = new Map([
   ['afterstartarray', 'after'],
 ])
 
-/** PBS: `afterok:1.server:2,afterany:3`. Conditions for other jobs (before…, on) are refused. */
+/**
+ * Parses the PBS form `afterok:1.server:2,afterany:3`. Conditions on other jobs (before…, on) are
+ * rejected.
+ */
 export function readPbsDependency(text: string): Read {
   const list: DependencyOption[] = []
   for (const part of text.split(',')) {
     const [word = '', ...named] = part.trim().split(':')
-    // A job's id may name the server after it: 1.server@server.
+    // A job id may have a server suffix: 1.server@server.
     const jobs = named.map((job) => job.replace(/@[A-Za-z0-9_.-]+$/, ''))
     const kind = pbsKinds.get(word.toLowerCase())
     if (kind === undefined && /^(before|on$|synccount|syncwith|runone)/i.test(word)) {
       return badValue(
-        'afterok, afterany, afternotok or after: what other jobs wait for is ' + 'said by them',
+        'afterok, afterany, afternotok or after (declare each dependency in the job that waits)',
         text,
       )
     }
-    const fits = kind !== undefined && jobs.length > 0 && jobs.every((job) => jobPattern.test(job))
-    if (!fits) return badValue('a list such as afterok:12.server:13,afterany:14', text)
+    const isValid =
+      kind !== undefined && jobs.length > 0 && jobs.every((job) => jobPattern.test(job))
+    if (!isValid) return badValue('a list such as afterok:12.server:13,afterany:14', text)
     for (const job of jobs) list.push({ kind, job: withoutServer(job), delaySeconds: 0 })
   }
-  return made(list, { any: false }, text)
+  return dependenciesOf(list, { any: false }, text)
 }
 
 function withoutServer(job: string): string {
   return /^[0-9]+(\[[0-9]*\])?/.exec(job)?.[0] ?? job
 }
 
-/** Grid Engine: ids, names or patterns separated by commas; by task with -hold_jid_ad. */
+/** Parses Grid Engine's comma-separated ids, names or patterns. `byTask` is for -hold_jid_ad. */
 export function readHoldJid(text: string, byTask: boolean): Read {
   const kind: Kind = byTask ? 'aftercorr' : 'afterany'
   const jobs = text.split(',').filter((job) => job !== '')
   if (jobs.length === 0 || !jobs.every((job) => namePattern.test(job))) {
-    return badValue('ids or names of jobs, separated by commas', text)
+    return badValue('comma-separated job ids or names', text)
   }
-  return made(
+  return dependenciesOf(
     jobs.map((job) => ({ kind, job, delaySeconds: 0 })),
     { any: false },
     text,
@@ -122,9 +129,9 @@ const lsfKinds: ReadonlyMap<string, Kind> = new Map([
   ['started', 'after'],
 ])
 
-/** LSF: conditions joined only by && or only by ||, such as `done(12) && ended("name")`. */
+/** Parses LSF conditions joined only by && or only by ||, such as `done(12) && ended("name")`. */
 export function readLsfDependency(text: string): Read {
-  const form = 'conditions such as done(12) && ended(13), all with && or all with ||'
+  const form = 'conditions such as done(12) && ended(13), joined only by && or only by ||'
   if (text.length > textMax) return badValue(`at most ${textMax} characters`, text.slice(0, 60))
   const any = text.includes('||')
   if (any && text.includes('&&')) return badValue(form, text)
@@ -137,7 +144,7 @@ export function readLsfDependency(text: string): Read {
     const called = match?.[1]
     const closed = one.endsWith(')') === (called !== undefined)
     const whole = called === undefined ? 'afterok' : lsfKinds.get(called.toLowerCase())
-    // Each task waits for the task of the same number.
+    // Each task waits for the task with the same number.
     const byTask = whole === 'afterok' && named?.endsWith('[*]')
     const kind = byTask ? 'aftercorr' : whole
     const job = byTask ? named?.slice(0, -3) : named
@@ -146,10 +153,10 @@ export function readLsfDependency(text: string): Read {
     }
     list.push({ kind, job, delaySeconds: 0 })
   }
-  return made(list, { any }, text)
+  return dependenciesOf(list, { any }, text)
 }
 
-/** Removes one pair that encloses the whole text. */
+/** Removes parentheses that enclose the entire text. */
 function withoutParentheses(text: string): string {
   if (!text.startsWith('(') || !text.endsWith(')')) return text
   let depth = 0
@@ -160,15 +167,18 @@ function withoutParentheses(text: string): string {
   return withoutParentheses(text.slice(1, -1).trim())
 }
 
-/** Licences `name` or `name:count` (Slurm, `@server` is part of a name), all of them. */
+/**
+ * Parses a list of licenses as `name` or `name:count`, all of which are required. As in Slurm,
+ * `@server` is part of the name.
+ */
 export function readLicenses(text: string): Read {
   const counts = new Map<string, number>()
   for (const part of text.split(/[,;]/)) {
     const match = /^([A-Za-z0-9._@-]{1,64})(?:[:=]([0-9]{1,5}))?$/.exec(part.trim())
     const count = match && integerIn(match[2] ?? '1', { min: 1, max: 65_536 })
-    if (!match || !count) return badValue('licences such as matlab:2,ansys', text)
+    if (!match || !count) return badValue('licenses such as matlab:2,ansys', text)
     counts.set(match[1]!, (counts.get(match[1]!) ?? 0) + count)
   }
-  if (counts.size > 16) return badValue('at most 16 kinds of licences', text)
+  if (counts.size > 16) return badValue('at most 16 license types', text)
   return ok({ licences: [...counts].map(([name, count]) => ({ name, count })) })
 }

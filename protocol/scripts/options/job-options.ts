@@ -1,5 +1,5 @@
-// Reads the options of a job that `#GRID` lines and the command line share. Each option has one
-// reader. It refuses a bad value, with what was expected and what came.
+// Parses the job options that `#GRID` lines and the command line share. Each option has one parser,
+// which rejects an invalid value with the expected form and the actual value.
 
 import { briefly } from '../../base/clip.ts'
 import { exceedsBytes } from '../../base/encoding.ts'
@@ -28,19 +28,19 @@ import { grantNamePattern } from '../../rules/ledger/statement.ts'
 
 export interface ArrayOption {
   readonly tasks: Ranges
-  /** 0 = no limit. */
+  /** Maximum number of concurrent tasks; 0 for no limit. */
   readonly atOnce: number
 }
 
 export interface InputOption {
   readonly path: string
-  /** The path in the job's directory; undefined = the file's own name. */
+  /** The path in the job's directory; defaults to the file's name. */
   readonly name?: string
 }
 
 export interface EnvironmentOption {
   readonly name: string
-  /** Undefined = the value at the submission. */
+  /** Defaults to the variable's value at submission. */
   readonly value?: string
 }
 
@@ -48,7 +48,7 @@ export interface JobOptions {
   readonly name?: string
   readonly cores?: number
   readonly memoryMib?: number
-  /** Instead of `memoryMib`. */
+  /** Mutually exclusive with `memoryMib`. */
   readonly memoryMibPerCore?: number
   readonly walltimeSeconds?: number
   readonly array?: ArrayOption
@@ -64,61 +64,61 @@ export interface JobOptions {
   readonly sites?: readonly SiteName[]
   readonly startWithinSeconds?: number
   readonly gpus?: number
-  /** The model of its GPUs, as in `gpu_model` of sites. */
+  /** The required GPU model, matched against a site's `gpu_model`. */
   readonly gpuModel?: string
-  /** Groups of nodes of a task; instead of `cores`, `memoryMib` and `gpus`. */
+  /** A task's node groups. Replaces `cores`, `memoryMib` and `gpus`. */
   readonly chunks?: readonly ChunkOption[]
   readonly licences?: readonly { readonly name: string; readonly count: number }[]
   readonly dependencies?: DependenciesOption
   readonly hold?: boolean
   readonly begin?: BeginOption
-  /** Every task has ended by then. */
+  /** The time by which every task must have finished. */
   readonly deadline?: BeginOption
-  /** Every task has started by then. */
+  /** The time by which every task must have started. */
   readonly startBy?: BeginOption
-  /** What becomes of tasks that cannot make it. */
+  /** What happens to tasks that miss `deadline` or `startBy`. */
   readonly late?: 'end' | 'finish'
-  /** The most that a bid may ask. */
+  /** The maximum acceptable price of a bid. */
   readonly atMost?: Ceilings
-  /** It is at no more sites at a time. */
+  /** The maximum number of sites that run the job concurrently. */
   readonly sitesMax?: number
-  /** Of what the owner is told. */
+  /** The events of which the owner is notified. */
   readonly notify?: readonly NoticeKind[]
-  /** Comma-separated mail addresses. */
+  /** Comma-separated email addresses. */
   readonly notifyTo?: string
-  /** 0 to 2047, 1024 by default; the larger, the sooner. */
+  /** 0 to 2047, default 1024. Higher values run first. */
   readonly priority?: number
   readonly queue?: string
   readonly project?: string
   readonly rerun?: boolean
-  /** Paths of the standard streams, as patterns of the script's dialect. */
+  /** Paths of the standard streams, as file name patterns in the script's dialect. */
   readonly stdoutPath?: string
   readonly stderrPath?: string
   /** The batch commands append the stream to its file instead of replacing the file. */
   readonly appendStdout?: boolean
   readonly appendStderr?: boolean
-  /** Both streams in one file. */
+  /** Writes both streams to one file. */
   readonly joinStreams?: boolean
-  /** The whole environment of the submission, as far as it can be sent. */
+  /** Exports all eligible variables of the submission environment. */
   readonly wholeEnvironment?: boolean
-  /** Variables that the scheduler would set from its options for the run. */
+  /** Variables that the scheduler would derive from its options at run time. */
   readonly runVariables?: readonly { readonly name: string; readonly value: string }[]
-  /** The interpreter of the script, instead of that in its first line. */
+  /** The script's interpreter, overriding its `#!` line. */
   readonly shell?: string
-  /** The directory in which the job runs, as it sees it: '.' = that of the submission. */
+  /** The working directory as the job sees it; '.' is the submission directory. */
   readonly workDirectory?: string
 }
 
 export interface ChunkOption {
   readonly nodes: number
   readonly cores: number
-  /** Of each node; 0 = not given. */
+  /** Memory per node; 0 if not specified. */
   readonly memoryMib: number
   readonly gpus: number
 }
 
 export interface DependenciesOption {
-  /** Any one of them is enough. */
+  /** Satisfying any one dependency is sufficient. */
   readonly any: boolean
   readonly list: readonly DependencyOption[]
 }
@@ -126,19 +126,18 @@ export interface DependenciesOption {
 export interface DependencyOption {
   readonly kind: 'after' | 'afterok' | 'afternotok' | 'afterany' | 'aftercorr' | 'singleton'
   /**
-   * As written: a decimal or hexadecimal id, or a name where the dialect allows it; '' for
-   * singleton.
+   * As written: a decimal or hexadecimal id, or a name if the dialect allows it; '' for singleton.
    */
   readonly job: string
   readonly delaySeconds: number
 }
 
-/** A time, or a number of seconds. Missing fields are those of the next time that fits. */
+/** A delay in seconds, or a time. Omitted fields are taken from the next matching time. */
 export type BeginOption =
   | { readonly kind: 'in'; readonly seconds: number }
   | {
       readonly kind: 'at'
-      /** Only on the day after the submission. */
+      /** Selects the day after submission. */
       readonly tomorrow?: true
       readonly year?: number
       /** 1-12. */
@@ -147,14 +146,14 @@ export type BeginOption =
       readonly hour: number
       readonly minute: number
       readonly second: number
-      /** Undefined: the submitter's time zone. */
+      /** Defaults to the submitter's time zone. */
       readonly utcOffsetMinutes?: number
     }
 
 export interface BadValue {
   readonly reason: 'bad_value'
   readonly detail: string
-  /** The value is accepted if its owner sets this option, which all sites understand. */
+  /** The error is dropped if the user sets this portable option. */
   readonly unless?: keyof JobOptions
 }
 
@@ -197,7 +196,7 @@ const readers = {
   'notify-to': (text) =>
     mailAddresses.test(text)
       ? ok({ notifyTo: text })
-      : bad('a mail address, or up to ten with commas between them', text),
+      : bad('up to ten comma-separated email addresses', text),
   late: (text) => readWord(text, ['end', 'finish'], (late) => ({ late })),
   'at-most': readCeilings,
   'sites-max': (text) => {
@@ -221,7 +220,7 @@ export function readJobOption(name: JobOptionName, text: string): Read {
   return readers[name](text)
 }
 
-/** Joins the options of one source in their order: lists grow, otherwise the last one wins. */
+/** Merges the options of one source in order. Lists accumulate; otherwise the last value wins. */
 export function joinJobOptions(all: readonly JobOptions[]): JobOptions {
   let joined: JobOptions = {}
   const lists = {
@@ -231,7 +230,7 @@ export function joinJobOptions(all: readonly JobOptions[]): JobOptions {
   }
   const notify = all.flatMap((one) => (one.notify ? [one.notify] : []))
   for (const { inputs: _in, outputs: _out, environment: _env, ...rest } of all) {
-    joined = { ...withoutRivals(joined, rest), ...rest }
+    joined = { ...withoutConflicts(joined, rest), ...rest }
   }
   return {
     ...joined,
@@ -243,20 +242,21 @@ export function joinJobOptions(all: readonly JobOptions[]): JobOptions {
 }
 
 /**
- * A stronger source replaces options of a weaker one, lists too; variables are replaced by name.
+ * Overrides options, including lists, with those of a higher-precedence source. Variables are
+ * overridden by name.
  */
 export function overrideJobOptions(weaker: JobOptions, stronger: JobOptions): JobOptions {
   const set = new Set(stronger.environment?.map((variable) => variable.name))
-  const kept = weaker.environment?.filter((variable) => !set.has(variable.name)) ?? []
-  const environment = [...kept, ...(stronger.environment ?? [])]
+  const retained = weaker.environment?.filter((variable) => !set.has(variable.name)) ?? []
+  const environment = [...retained, ...(stronger.environment ?? [])]
   return {
-    ...withoutRivals(weaker, stronger),
+    ...withoutConflicts(weaker, stronger),
     ...stronger,
     ...(environment.length === 0 ? {} : { environment }),
   }
 }
 
-/** `end,fail`, `all` or `none`; undefined when it is none of these. */
+/** Parses `end,fail`, `all` or `none`. Returns undefined if the value is invalid. */
 function readNotify(text: string): readonly NoticeKind[] | undefined {
   if (text === 'none') return []
   if (text === 'all') return noticeKinds
@@ -266,27 +266,27 @@ function readNotify(text: string): readonly NoticeKind[] | undefined {
 }
 
 /**
- * Memory of a task and memory of a core exclude each other, and so do cores of a task and its
- * nodes.
+ * Drops the options that conflict with `stronger`: memory per task and per core are mutually
+ * exclusive, as are a task's cores and its chunks.
  */
-function withoutRivals(weaker: JobOptions, stronger: JobOptions): JobOptions {
-  let kept = weaker
+function withoutConflicts(weaker: JobOptions, stronger: JobOptions): JobOptions {
+  let retained = weaker
   if (stronger.memoryMib !== undefined || stronger.memoryMibPerCore !== undefined) {
-    const { memoryMib, memoryMibPerCore, ...rest } = kept
-    kept =
+    const { memoryMib, memoryMibPerCore, ...rest } = retained
+    retained =
       rest.chunks === undefined
         ? rest
         : { ...rest, chunks: rest.chunks.map((chunk) => ({ ...chunk, memoryMib: 0 })) }
   }
   if (stronger.cores !== undefined) {
-    const { chunks, runVariables, ...rest } = kept
-    kept = rest
+    const { chunks, runVariables, ...rest } = retained
+    retained = rest
   }
   if (stronger.chunks !== undefined) {
-    const { cores, gpus, runVariables, ...rest } = kept
-    kept = rest
+    const { cores, gpus, runVariables, ...rest } = retained
+    retained = rest
   }
-  return kept
+  return retained
 }
 
 function listOf<K extends 'inputs' | 'outputs' | 'environment'>(
@@ -295,9 +295,8 @@ function listOf<K extends 'inputs' | 'outputs' | 'environment'>(
   return (options) => options[key] ?? []
 }
 
-/** [SCRIPT-5] */
-export const wholeNodeUnknown =
-  'nodes differ, and no gridnode runs here that would tell how large they are'
+/** [SCRIPT-5] Explains why a request for an entire node cannot be translated. */
+export const wholeNodeUnknown = 'node sizes vary, and no local daemon is running to report them'
 
 interface Bad {
   readonly ok: false
@@ -309,8 +308,8 @@ function bad(expected: string, text: string): Bad {
 }
 
 function readName(text: string): Read {
-  const fits = new RegExp(`^[^\\u0000-\\u001f\\u007f]{1,${nameBytesMax}}$`)
-  if (fits.test(text) && !exceedsBytes(text, nameBytesMax)) return ok({ name: text })
+  const pattern = new RegExp(`^[^\\u0000-\\u001f\\u007f]{1,${nameBytesMax}}$`)
+  if (pattern.test(text) && !exceedsBytes(text, nameBytesMax)) return ok({ name: text })
   return badValue(`a name of 1 to ${nameBytesMax} bytes without control characters`, text, 'name')
 }
 
@@ -319,42 +318,46 @@ function readCores(text: string): Read {
   return cores === undefined ? bad(`a number of cores from 1 to ${coresMax}`, text) : ok({ cores })
 }
 
-function readCount(text: string, max: number, make: (count: number) => JobOptions): Read {
+function readCount(text: string, max: number, build: (count: number) => JobOptions): Read {
   const count = integerIn(text, { min: 1, max })
-  return count === undefined ? bad(`a number from 1 to ${max}`, text) : ok(make(count))
+  return count === undefined ? bad(`a number from 1 to ${max}`, text) : ok(build(count))
 }
 
 export function readQueue(text: string): Read {
   if (/^[A-Za-z0-9._-]{1,63}$/.test(text)) return ok({ queue: text })
-  return badValue('the name of a queue: letters, digits, point, _ and -', text, 'queue')
+  return badValue('a queue name of letters, digits, period, _ and -', text, 'queue')
 }
 
 export function readProject(text: string): Read {
   if (projectPattern.test(text)) return ok({ project: text })
-  return badValue('the name of a project: letters, digits, point, _, - and @', text, 'project')
+  return badValue('a project name of letters, digits, period, _, - and @', text, 'project')
 }
 
 function readMemory(text: string): Read {
   const bytes = parseBytes(text)
   const memoryMib = bytes === undefined ? 0 : divUp(bytes, 2 ** 20)
   if (memoryMib >= 1 && memoryMib <= memoryMibMax) return ok({ memoryMib })
-  return bad('a size with its unit such as 512MiB or 4GiB', text)
+  return bad('a size with a unit, such as 512MiB or 4GiB', text)
 }
 
-/** A duration with units, or `H:M:S`, which all schedulers read alike. */
-function readSeconds(text: string, make: (seconds: number) => JobOptions): Read {
+/** Parses a duration with units, or `H:M:S`, which all schedulers interpret the same way. */
+function readSeconds(text: string, build: (seconds: number) => JobOptions): Read {
   const clock = /^([0-9]{1,6}):([0-5]?[0-9]):([0-5]?[0-9])$/.exec(text)
   const seconds = clock
     ? Number(clock[1]) * 3_600 + Number(clock[2]) * 60 + Number(clock[3])
     : parseDurationSeconds(text)
-  if (seconds !== undefined && seconds >= 1 && seconds <= secondsMax) return ok(make(seconds))
-  return bad('a duration with its unit such as 90s, 15m, 1h30m or 2d, or H:M:S, up to 366d', text)
+  if (seconds !== undefined && seconds >= 1 && seconds <= secondsMax) return ok(build(seconds))
+  return bad('a duration with a unit, such as 90s, 15m, 1h30m or 2d, or H:M:S, up to 366d', text)
 }
 
-/** `0-15`, `1-9:2`, `1,5,7-9`, with `%N` for at most N tasks at once, with brackets as in Slurm. */
+/**
+ * Parses `0-15`, `1-9:2` or `1,5,7-9`, with optional Slurm-style brackets and `%N` to limit
+ * concurrent tasks.
+ */
 export function readArray(text: string): Read {
   const match = /^(\[)?([0-9,:-]+)(\])?(?:%([0-9]*))?(\])?$/.exec(text)
-  const form = 'task numbers such as 0-15, 1-9:2 or 1,5,7-9, and %4 for at most 4 at once'
+  const form =
+    'task numbers such as 0-15, 1-9:2 or 1,5,7-9, optionally with %4 to run at most 4 concurrently'
   if (!match) return bad(form, text)
   const [, open, list = '', closeInner, limit, closeOuter] = match
   const closed = (closeInner === undefined ? 0 : 1) + (closeOuter === undefined ? 0 : 1)
@@ -364,7 +367,7 @@ export function readArray(text: string): Read {
   for (const part of list.split(',')) {
     const found = readArrayPart(part)
     if (!found) return bad(form, text)
-    // A task that is named twice counts twice, which bounds the work for a list.
+    // Duplicate tasks are counted each time, which bounds the parsing work.
     size += found === 'too_many' ? limits.tasksPerJob + 1 : rangesSize(found)
     if (found === 'too_many' || size > limits.tasksPerJob) return tooMany(text)
     for (const range of found) parts.push(range)
@@ -372,7 +375,7 @@ export function readArray(text: string): Read {
   const tasks = addRanges(parts, [])
   const atOnce = Number(limit ?? '')
   if (atOnce > limits.tasksPerJob) {
-    return bad(`after % a number up to ${limits.tasksPerJob}`, text)
+    return bad(`a number of at most ${limits.tasksPerJob} after %`, text)
   }
   return ok({ array: { tasks, atOnce } })
 }
@@ -394,7 +397,7 @@ function readArrayPart(part: string): Ranges | 'too_many' | undefined {
   return rangesOf(Array.from({ length: count }, (_, i) => first + i * step))
 }
 
-/** `PATH` or `PATH=NAME`, split at the last `=`. */
+/** Parses `PATH` or `PATH=NAME`, splitting at the last `=`. */
 function readInput(text: string): Read {
   const at = text.lastIndexOf('=')
   const path = at < 0 ? text : text.slice(0, at)
@@ -405,7 +408,7 @@ function readInput(text: string): Read {
 
 function readEnvironment(text: string): Read {
   const match = /^([A-Za-z_][A-Za-z0-9_]{0,255})(?:=([^]*))?$/.exec(text)
-  if (!match) return bad('NAME or NAME=VALUE, the name of letters, digits and _', text)
+  if (!match) return bad('NAME or NAME=VALUE, where NAME contains only letters, digits and _', text)
   const [, name = '', value] = match
   return ok({ environment: [value === undefined ? { name } : { name, value }] })
 }
@@ -413,19 +416,22 @@ function readEnvironment(text: string): Read {
 function readBudget(text: string): Read {
   const budget = parseCredits(text)
   if (budget !== undefined) return ok({ budget })
-  return bad('credits with at most 6 decimals such as 12 or 0.5', text)
+  return bad('credits with at most 6 decimal places, such as 12 or 0.5', text)
 }
 
-/** `core-hour=2,gpu-hour=15`, in credits. */
+/** Parses price limits in credits, such as `core-hour=2,gpu-hour=15`. */
 function readCeilings(text: string): Read {
   let atMost: Ceilings = {}
   for (const part of text.split(',')) {
     const [, name = '', credits = ''] = /^\s*(task|(?:core|gib|gpu)-hour)=(.+)$/.exec(part) ?? []
-    const most = parseCredits(credits)
-    if (most === undefined) {
-      return bad('task, core-hour, gib-hour or gpu-hour with credits, such as core-hour=2', part)
+    const ceiling = parseCredits(credits)
+    if (ceiling === undefined) {
+      return bad(
+        'a price in credits per task, core-hour, gib-hour or gpu-hour, such as core-hour=2',
+        part,
+      )
     }
-    atMost = { ...atMost, [name.replace('-', '_')]: most }
+    atMost = { ...atMost, [name.replace('-', '_')]: ceiling }
   }
   return ok({ atMost })
 }
@@ -434,7 +440,7 @@ function readSites(text: string): Read {
   const sites: SiteName[] = []
   for (const part of text.split(',')) {
     const site = parseSiteName(part.trim())
-    if (!site) return bad('site names separated by commas such as a.example,b.example', text)
+    if (!site) return bad('comma-separated site names such as a.example,b.example', text)
     if (!sites.includes(site)) sites.push(site)
     if (sites.length > 64) return bad('at most 64 sites', text)
   }
@@ -444,13 +450,13 @@ function readSites(text: string): Read {
 function readWord<const T extends string>(
   text: string,
   words: readonly T[],
-  make: (word: T) => JobOptions,
+  build: (word: T) => JobOptions,
 ): Read {
   const word = words.find((one) => one === text)
-  return word === undefined ? bad(`one of ${words.join(', ')}`, text) : ok(make(word))
+  return word === undefined ? bad(`one of ${words.join(', ')}`, text) : ok(build(word))
 }
 
-/** A plain decimal number within the bounds; undefined for anything else. */
+/** Parses a plain decimal integer. Returns undefined if it is invalid or out of bounds. */
 export function integerIn(
   text: string,
   bounds: { readonly min: number; readonly max: number },
@@ -460,7 +466,7 @@ export function integerIn(
   return value >= bounds.min && value <= bounds.max ? value : undefined
 }
 
-/** A refusal in the same form from all readers. */
+/** Creates an invalid-value error in the format that all parsers share. */
 export function badValue(
   expected: string,
   text: string,

@@ -1,19 +1,19 @@
-// What schedulers say about mail, in the words of `--notify`: the start and the end of a job, and
-// its failures. Of requeues and the like nobody is told here.
+// Translates the mail options of schedulers to `--notify` events: a job's start, end, failure and
+// time limit. Other events, such as requeues, are not reported.
 
 import { mailAddress, mailAddresses, walltimeNoticeKinds } from '../../rules/jobs/constraints.ts'
 import type { JobOptions } from './job-options.ts'
 import { honour, ignore, type Ask, type Reading } from './reading.ts'
 
 export const notTold = 'only the start, end, failure and time limit of a job are reported'
-export const noAddress = 'it is no mail address; the site has one for each of its users'
+export const noAddress = 'it is not an email address; the site has one on file for each user'
 
-/** Undefined when nothing of it is told. */
+/** Converts mail events to options. Returns undefined if no supported event is selected. */
 export function mailOptions(
-  says: Readonly<Record<'start' | 'end' | 'fail' | 'none', boolean>>,
+  events: Readonly<Record<'start' | 'end' | 'fail' | 'none', boolean>>,
 ): JobOptions | undefined {
-  const notify = (['start', 'end', 'fail'] as const).filter((kind) => says[kind])
-  return notify.length > 0 || says.none ? { notify } : undefined
+  const notify = (['start', 'end', 'fail'] as const).filter((kind) => events[kind])
+  return notify.length > 0 || events.none ? { notify } : undefined
 }
 
 /** Reads Slurm's `--mail-type`. Undefined if none of its events is reported here. */
@@ -33,7 +33,7 @@ export function slurmMailOptions(text: string): JobOptions | undefined {
   return notify || limits.length > 0 ? { notify: [...(notify ?? []), ...limits] } : undefined
 }
 
-/** The addresses in a list; undefined if it has none, or too many. */
+/** Extracts the email addresses from a list. Returns undefined if there are none or too many. */
 export function mailUser(text: string): JobOptions | undefined {
   const notifyTo = text
     .split(/[\s,]+/)
@@ -42,13 +42,13 @@ export function mailUser(text: string): JobOptions | undefined {
   return mailAddresses.test(notifyTo) ? { notifyTo } : undefined
 }
 
-export function takeMail(reading: Reading, ask: Ask, options: JobOptions | undefined): void {
-  if (options) honour(reading, ask, options)
-  else ignore(reading, ask, notTold)
+export function takeMail(reading: Reading, option: Ask, options: JobOptions | undefined): void {
+  if (options) honour(reading, option, options)
+  else ignore(reading, option, notTold)
 }
 
-export function takeMailUser(reading: Reading, ask: Ask): void {
-  const options = mailUser(ask.value)
-  if (options) honour(reading, ask, options)
-  else ignore(reading, ask, noAddress)
+export function takeMailUser(reading: Reading, option: Ask): void {
+  const options = mailUser(option.value)
+  if (options) honour(reading, option, options)
+  else ignore(reading, option, noAddress)
 }

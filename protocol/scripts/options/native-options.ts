@@ -1,5 +1,5 @@
-// Reads any option of a job that `#GRID` lines, the command line and the web console have under one
-// name: those of job-options.ts, and those that schedulers have, too.
+// Parses the native job options, which have the same name in `#GRID` lines, on the command line and
+// in the web console: those of job-options.ts, and those that use a scheduler's syntax.
 
 import { ok, type Outcome } from '../../base/outcome.ts'
 import { readAs, readSlurmBegin } from './begin-time.ts'
@@ -24,7 +24,7 @@ const others: Readonly<Record<string, (text: string) => Outcome<JobOptions, BadV
 
 export const ownOptionNames: readonly string[] = [...jobOptionNames, ...Object.keys(others)]
 
-/** Undefined when there is no option of that name. */
+/** Parses a native option. Returns undefined if the name is unknown. */
 export function readOwnOption(
   name: string,
   text: string,

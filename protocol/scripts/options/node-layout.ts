@@ -1,6 +1,6 @@
-// Computes how a task is spread over nodes, from the numbers that the dialects have: tasks, slots,
-// nodes, cores of a task, memory of a node or a core. The result is cores, memory and GPUs on one
-// node, or chunks on several.
+// Computes how a task is distributed over nodes, from the quantities that the dialects specify:
+// tasks, slots, nodes, cores per task, and memory per node or core. The result is cores, memory and
+// GPUs for a single node, or chunks for several.
 
 import { coresMax, memoryMibMax, type ChunkOption, type JobOptions } from './job-options.ts'
 
@@ -8,43 +8,43 @@ export const chunksMax = 16
 export const nodesMax = 65_536
 export const gpusPerNodeMax = 1_024
 
-/** Deals `tasks` to `nodes` as evenly as possible, the larger shares first. */
+/** Distributes `tasks` over `nodes` as evenly as possible, with the larger shares first. */
 export function dealt(tasks: number, nodes: number): { nodes: number; tasks: number }[] {
   const share = Math.floor(tasks / nodes)
   const more = tasks - share * nodes
-  const piles = []
-  if (more > 0) piles.push({ nodes: more, tasks: share + 1 })
-  if (nodes > more) piles.push({ nodes: nodes - more, tasks: share })
-  return piles
+  const groups = []
+  if (more > 0) groups.push({ nodes: more, tasks: share + 1 })
+  if (nodes > more) groups.push({ nodes: nodes - more, tasks: share })
+  return groups
 }
 
 /** Fills nodes with `perNode` tasks each; the last may have fewer. */
 export function filled(tasks: number, perNode: number): { nodes: number; tasks: number }[] {
   const full = { nodes: Math.floor(tasks / perNode), tasks: perNode }
   const last = { nodes: 1, tasks: tasks % perNode }
-  return [full, last].filter((pile) => pile.nodes > 0 && pile.tasks > 0)
+  return [full, last].filter((group) => group.nodes > 0 && group.tasks > 0)
 }
 
-/** Combines two ways of dealing to the same nodes, into groups of nodes with equal shares. */
+/** Distributes both tasks and GPUs over the same nodes, and groups nodes with equal shares. */
 export function dealtBoth(
   nodes: number,
   { tasks, gpus }: { readonly tasks: number; readonly gpus: number },
 ): { nodes: number; tasks: number; gpus: number }[] {
   const [left, right] = [dealt(tasks, nodes), dealt(gpus, nodes)]
-  const piles = []
+  const groups = []
   let [i, j, fromLeft, fromRight] = [0, 0, left[0]!.nodes, right[0]!.nodes]
   while (i < left.length && j < right.length) {
     const count = Math.min(fromLeft, fromRight)
-    piles.push({ nodes: count, tasks: left[i]!.tasks, gpus: right[j]!.tasks })
+    groups.push({ nodes: count, tasks: left[i]!.tasks, gpus: right[j]!.tasks })
     fromLeft -= count
     fromRight -= count
     if (fromLeft === 0) fromLeft = left[++i]?.nodes ?? 0
     if (fromRight === 0) fromRight = right[++j]?.nodes ?? 0
   }
-  return piles
+  return groups
 }
 
-/** Joins neighbours that ask for the same. */
+/** Merges adjacent chunks that request the same resources per node. */
 export function joinChunks(chunks: readonly ChunkOption[]): ChunkOption[] {
   const joined: ChunkOption[] = []
   for (const chunk of chunks) {
@@ -64,15 +64,16 @@ function sameEach(left: ChunkOption, right: ChunkOption): boolean {
   )
 }
 
-/** What exceeds the bounds of a job; undefined: nothing. */
+/** Describes the job limit that the layout exceeds. Returns undefined if it is valid. */
 export function layoutFault(chunks: readonly ChunkOption[]): string | undefined {
-  if (chunks.length > chunksMax) return `at most ${chunksMax} kinds of nodes are taken`
+  if (chunks.length > chunksMax) return `at most ${chunksMax} node types are allowed`
   const sums = sumsOf(chunks)
-  if (sums.nodes > nodesMax) return `at most ${nodesMax} nodes are taken`
-  if (sums.cores > coresMax) return `at most ${coresMax} cores are taken, these are ${sums.cores}`
-  if (sums.memoryMib > memoryMibMax) return 'so much memory is not taken'
+  if (sums.nodes > nodesMax) return `at most ${nodesMax} nodes are allowed`
+  if (sums.cores > coresMax)
+    return `at most ${coresMax} cores are allowed, but ${sums.cores} are requested`
+  if (sums.memoryMib > memoryMibMax) return 'the requested memory exceeds the limit'
   if (chunks.some((chunk) => chunk.gpus > gpusPerNodeMax)) {
-    return `at most ${gpusPerNodeMax} GPUs of a node are taken`
+    return `at most ${gpusPerNodeMax} GPUs per node are allowed`
   }
   return undefined
 }
@@ -90,7 +91,7 @@ export function sumsOf(chunks: readonly ChunkOption[]): ChunkOption {
   return sums
 }
 
-/** One node is no chunk but the task itself. Several nodes are chunks, even of one kind. */
+/** Converts chunks to job options: plain task resources for a single node, otherwise chunks. */
 export function layoutOptions(chunks: readonly ChunkOption[]): JobOptions {
   const joined = joinChunks(chunks)
   const [only] = joined

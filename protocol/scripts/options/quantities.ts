@@ -1,4 +1,4 @@
-// Reads times, sizes and lists in the formats of the schedulers. All computation is in integers.
+// Parses times, sizes and lists in the schedulers' formats, using only integer arithmetic.
 
 import { limits } from '../../base/limits.ts'
 import { ok, type Outcome } from '../../base/outcome.ts'
@@ -22,19 +22,25 @@ type Read = Outcome<JobOptions, BadValue>
 export function walltime(seconds: number, text: string): Read {
   if (seconds === 0) return unlimited(text)
   if (seconds > secondsMax) {
-    return badValue('at most 366 days (#GRID --walltime counts over it)', text, 'walltimeSeconds')
+    return badValue(
+      'at most 366 days (or override it with #GRID --walltime)',
+      text,
+      'walltimeSeconds',
+    )
   }
   return ok({ walltimeSeconds: seconds })
 }
 
 export function unlimited(text: string): Outcome<never, BadValue> {
   const form =
-    'a limit, as without one no site can say when it is free again ' +
-    '(#GRID --walltime counts over it)'
+    'a finite time limit, which sites need for scheduling (or override it with #GRID --walltime)'
   return badValue(form, text, 'walltimeSeconds')
 }
 
-/** Slurm: M, M:S, H:M:S, D-H, D-H:M, D-H:M:S; fields may pass 59; up to a whole minute. */
+/**
+ * Parses Slurm's M, M:S, H:M:S, D-H, D-H:M or D-H:M:S, rounding up to a minute. Fields may exceed
+ * 59.
+ */
 export function readSlurmTime(text: string): Read {
   if (/^(infinite|unlimited|-1)$/i.test(text)) return unlimited(text)
   const match = /^(?:([0-9]{1,6})-)?([0-9]{1,9})(?::([0-9]{1,9}))?(?::([0-9]{1,9}))?$/.exec(text)
@@ -50,7 +56,7 @@ export function readSlurmTime(text: string): Read {
   return walltime(divUp(seconds, 60) * 60, text)
 }
 
-/** PBS: S, M:S, H:M:S, with a fraction that is rounded; Torque also D:H:M:S. */
+/** Parses the PBS forms S, M:S or H:M:S, rounding any fraction. Torque also accepts D:H:M:S. */
 export function readPbsTime(text: string, days: boolean): Read {
   const form = `seconds, M:S${days ? ', H:M:S or D:H:M:S' : ' or H:M:S'} such as 24:00:00`
   const match = /^((?:[0-9]{1,9}:){0,3}[0-9]{1,9})(?:\.([0-9]{0,9}))?$/.exec(text)
@@ -64,7 +70,7 @@ export function readPbsTime(text: string, days: boolean): Read {
   return walltime(seconds, text)
 }
 
-/** LSF: minutes or H:M, with the host whose speed is meant, which is left out. */
+/** Parses LSF's minutes or H:M. A `/host` suffix for CPU normalization is ignored. */
 export function readLsfTime(text: string): Read {
   const match = /^([0-9]{1,7})(?::([0-9]{1,7}))?(?:\/.*)?$/.exec(text.trim())
   if (!match) return badValue('minutes or hours:minutes such as 90 or 1:30', text)
@@ -73,7 +79,10 @@ export function readLsfTime(text: string): Read {
   return walltime(minutes * 60, text)
 }
 
-/** Grid Engine: S or H:M:S; a field may be empty. Alone, 0x10 is hexadecimal and 010 octal. */
+/**
+ * Parses Grid Engine's S or H:M:S, in which a field may be empty. As a plain number, 0x10 is
+ * hexadecimal and 010 is octal.
+ */
 export function readGridEngineTime(text: string): Read {
   if (/^infinity$/i.test(text)) return unlimited(text)
   if (/^0(x[0-9a-f]{1,7}|[0-7]{1,9})$/i.test(text)) {
@@ -90,7 +99,10 @@ export function readGridEngineTime(text: string): Read {
 
 const slurmUnits: Readonly<Record<string, number>> = { M: 1, G: 2 ** 10, T: 2 ** 20 }
 
-/** Slurm: integers, MiB without a unit, K rounded up; 0 = all of a node's. */
+/**
+ * Parses a Slurm size: an integer, in MiB by default, with K rounded up. 0 means all memory of a
+ * node.
+ */
 export function slurmMib(text: string): Outcome<number, BadValue> {
   const match = /^([0-9]{1,12})([KMGT]?)B?$/i.exec(text)
   const unit = (match?.[2] || 'M').toUpperCase()
@@ -98,10 +110,10 @@ export function slurmMib(text: string): Outcome<number, BadValue> {
   const mib = unit === 'K' ? divUp(count, 1024) : count * slurmUnits[unit]!
   if (match && mib >= 1 && mib <= memoryMibMax) return ok(mib)
   if (match && count === 0) {
-    const form = `a size such as 4G, as ${wholeNodeUnknown} (#GRID --memory counts over it)`
+    const form = `a size such as 4G, because ${wholeNodeUnknown} (or override it with #GRID --memory)`
     return badValue(form, text, 'memoryMib')
   }
-  return badValue('an integer with K, M, G or T (M without one) such as 4G', text)
+  return badValue('an integer with K, M (the default), G or T, such as 4G', text)
 }
 
 const binary: Readonly<Record<string, number>> = {
@@ -118,7 +130,9 @@ function mibOf(bytes: number, text: string, form: string): Outcome<number, BadVa
   return mib >= 1 && mib <= memoryMibMax ? ok(mib) : badValue(form, text)
 }
 
-/** PBS: an integer with b, kb, mb, gb, tb, of 1024; w for words of eight bytes. */
+/**
+ * Parses a PBS size: an integer with the binary units b, kb, mb, gb or tb, or w for 8-byte words.
+ */
 export function pbsMib(text: string): Outcome<number, BadValue> {
   const form = 'an integer with b, kb, mb, gb or tb such as 4gb'
   const match = /^([0-9]{1,15})([kmgtp]?)([bw]?)$/i.exec(text)
@@ -128,8 +142,8 @@ export function pbsMib(text: string): Outcome<number, BadValue> {
 }
 
 /**
- * LSF: in the unit of the option (KB for -M, MB for rusage) unless the text names one. A fraction
- * is rounded up.
+ * Parses an LSF size, rounding up. The default unit depends on the option: KB for -M, MB for
+ * rusage.
  */
 export function lsfMib(text: string, unitBytes: number): Outcome<number, BadValue> {
   const form = 'a number with K, M, G or T such as 4G or 4000MB'
@@ -139,7 +153,10 @@ export function lsfMib(text: string, unitBytes: number): Outcome<number, BadValu
   return mibOf(scaled(match, letter === '' ? unitBytes : binary[letter]!), text, form)
 }
 
-/** Grid Engine: k, m, g of 1000, K, M, G of 1024, bytes without one. */
+/**
+ * Parses a Grid Engine size: k, m and g are decimal, K, M and G are binary, and the default is
+ * bytes.
+ */
 export function gridEngineMib(text: string): Outcome<number, BadValue> {
   const form = 'a size such as 4G or 500M'
   const match = /^([0-9]{1,15})(?:\.([0-9]{0,6}))?([kKmMgGtT]?)$/.exec(text)
@@ -150,7 +167,7 @@ export function gridEngineMib(text: string): Outcome<number, BadValue> {
   return mibOf(scaled(match, unit), text, form)
 }
 
-/** Converts `12.5` of a unit with integers, rounded up. */
+/** Multiplies a decimal such as `12.5` by a unit in integer arithmetic, rounding up. */
 function scaled(match: readonly string[], unit: number): number {
   const fraction = match[2] ?? ''
   const parts = fraction === '' ? 0 : Number(fraction)
@@ -158,7 +175,7 @@ function scaled(match: readonly string[], unit: number): number {
   return parts === 0 ? whole : whole + Math.ceil((parts * unit) / 10 ** fraction.length)
 }
 
-/** `A`, `A=1` separated by commas; a value may hold commas in quotes or after a backslash. */
+/** Parses a comma-separated list of `A` or `A=1`. A value may contain quoted or escaped commas. */
 export function readVariables(text: string): Read {
   const environment: EnvironmentOption[] = []
   for (const part of splitList(text)) {
@@ -170,7 +187,7 @@ export function readVariables(text: string): Read {
   return ok(environment.length === 0 ? {} : { environment })
 }
 
-/** Splits at commas, except in quotes or after a backslash, which are removed. */
+/** Splits at commas that are not quoted or escaped, and removes the quotes and backslashes. */
 export function splitList(text: string): string[] {
   const parts: string[] = []
   let part = ''
@@ -195,31 +212,31 @@ export function splitList(text: string): string[] {
   return parts
 }
 
-/** Any of several queues would do, so the first is taken. */
+/** Uses the first queue in a list, since any of them is acceptable. */
 export function readFirstQueue(text: string): Read {
   return readQueue(text.trim().split(/[\s,]/)[0]!)
 }
 
-export function readPath(text: string, make: (path: string) => JobOptions): Read {
+export function readPath(text: string, build: (path: string) => JobOptions): Read {
   if (text !== '' && text.length <= limits.pathBytes && !/[\u0000-\u001f]/.test(text)) {
-    return ok(make(text))
+    return ok(build(text))
   }
   return badValue(`a path of at most ${limits.pathBytes} characters`, text)
 }
 
-/** PBS and Grid Engine count from 0, which is the middle of a job's priorities. */
+/** Parses a PBS or Grid Engine priority, in which 0 is the middle of the job priority range. */
 export function readPriority(text: string): Read {
   const value = /^[+-]?[0-9]{1,4}$/.test(text) ? Number(text) : 9_999
   if (value < -1_024 || value > 1_024) return badValue('a priority from -1024 to 1023', text)
   return ok({ priority: Math.min(2_047, 1_024 + value) })
 }
 
-/** The task's preface sends the signal to the script, this long before the walltime ends. */
+/** Makes the task's preface signal the script `seconds` before the walltime expires. */
 export function signalBefore(signal: string, seconds: number): JobOptions {
   return { environment: [{ name: 'GRIDNODE_SIGNAL', value: `B:${signal}@${seconds}` }] }
 }
 
-/** `n[-m[:s]]`, only one range, as in PBS Pro and Grid Engine. */
+/** Parses a single range `n[-m[:s]]`, as in PBS Pro and Grid Engine. */
 export function readRun(text: string, atOnce: number): Read {
   if (!/^[0-9]+(-[0-9]+(:[0-9]+)?)?$/.test(text)) {
     return badValue('task numbers such as 1-100 or 1-99:2', text)

@@ -1,5 +1,6 @@
-// Shared parts of the readers of all dialects: an option with its place, and the result of reading
-// it. Every option is honoured, ignored with a reason, or a fault.
+// Provides the types and helpers that the parsers of all dialects share: an option with its source
+// line, and the parser state. Every option is applied, ignored with a reason, or reported as an
+// error.
 
 import { nearest } from '../../base/nearest.ts'
 import type { Outcome } from '../../base/outcome.ts'
@@ -10,10 +11,10 @@ import {
   type JobOptions,
 } from './job-options.ts'
 
-/** The two kinds of PBS: PBS Pro with OpenPBS, and Torque. */
+/** The two PBS variants: PBS Pro (including OpenPBS) and Torque. */
 export type PbsFlavor = 'pbs' | 'torque'
 
-/** A word of an argument list; line 0 = the command line. */
+/** A word of an argument list. Line 0 is the command line. */
 export interface OptionWord {
   readonly text: string
   readonly line: number
@@ -21,17 +22,19 @@ export interface OptionWord {
 
 /** An option with its value. */
 export interface Ask {
-  /** The name in the dialect's own manual. */
+  /** The option's name in the scheduler's manual. */
   readonly name: string
   readonly value: string
   readonly line: number
-  /** How the user has written it: `#SBATCH --mem`, or `--mem` of the command line. */
+  /** The option as the user wrote it: `#SBATCH --mem`, or `--mem` on the command line. */
   readonly written: string
 }
 
-/** A fault that the owner can answer with an option that all sites understand. */
+/** An error that the user can override with a portable option. */
 export interface OpenFault extends DirectiveFault {
-  /** One of these is enough, in a `#GRID` line or on the command line of gridnode. */
+  /**
+   * Any one of these options overrides the error, in a `#GRID` line or on gridnode's command line.
+   */
   readonly unless: readonly (keyof JobOptions)[]
 }
 
@@ -39,7 +42,9 @@ export interface IgnoredDirective {
   readonly line: number
   readonly option: string
   readonly why: string
-  /** No note for the batch commands: another option replaces it, or they apply it themselves. */
+  /**
+   * The batch commands print no warning: another option overrides it, or they apply it themselves.
+   */
   readonly overridden?: true
 }
 
@@ -55,26 +60,26 @@ export interface DirectiveFault {
     | 'missing_value'
     | 'unsupported'
     | 'bad_value'
-  /** 0 = the command line. */
+  /** 0 for the command line. */
   readonly line: number
-  /** As written: `#SBATCH --partition`; empty when the fault is not an option's. */
+  /** The option as written, such as `#SBATCH --partition`; empty if the error is not about one. */
   readonly option: string
   readonly detail: string
 }
 
-/** Options for the submitting command, not for the job. */
+/** Options that apply to the submission command rather than to the job. */
 export interface SubmitSwitches {
-  /** The script is this text (Slurm's --wrap). */
+  /** The command to wrap in a script (Slurm's --wrap). */
   readonly wrap?: string
   /** The words after the options are a command, not a script (`-b y`). */
   readonly command?: boolean
   readonly parsable?: boolean
-  /** The value of `sbatch -M`. Only the submitting command knows which names are sites. */
+  /** The value of `sbatch -M`. Only the submission command knows which names are sites. */
   readonly clusters?: string
   readonly quiet?: boolean
   readonly testOnly?: boolean
   readonly wait?: boolean
-  /** Arguments of the script from an option (Torque's -F). */
+  /** Script arguments given in an option (Torque's -F). */
   readonly scriptArguments?: string
 }
 
@@ -84,22 +89,22 @@ export interface Setting {
   readonly value: string
 }
 
-/** The size of most nodes at the submitter's site. */
+/** The most common node size at the submitter's site. */
 export interface NodeSize {
   readonly cores: number
   readonly memoryMib: number
 }
 
-/** The state while a script is read. */
+/** The parser state for one script. */
 export interface Reading {
-  /** [SCRIPT-5] Undefined when it is not known. */
+  /** [SCRIPT-5] Undefined if the node size is unknown. */
   readonly node: NodeSize | undefined
-  /** The last one counts. */
+  /** Later entries override earlier ones. */
   readonly options: JobOptions[]
   readonly lines: Partial<Record<keyof JobOptions, number>>
-  /** The directive that set each option, as it was written. */
+  /** The directive that set each option, as written. */
   readonly written: Partial<Record<keyof JobOptions, string>>
-  /** The options that count, as they were written. */
+  /** The effective options, as written. */
   readonly settings: Setting[]
   readonly faults: DirectiveFault[]
   readonly open: OpenFault[]
@@ -110,12 +115,10 @@ export interface Reading {
 }
 
 export interface DialectInput {
-  /** Arguments of the submitting command; undefined when there is none. */
+  /** Arguments of the submission command, if there is one. */
   readonly args?: readonly string[]
   readonly script?: string
-  /**
-   * Arguments in the submitter's variables: they override the script, and `args` overrides them.
-   */
+  /** Arguments from environment variables. They override the script, and `args` overrides them. */
   readonly variables?: readonly string[]
   /** Arguments that both the script and the command line override. */
   readonly defaults?: readonly string[]
@@ -137,95 +140,97 @@ export function newReading({ node }: Pick<DialectInput, 'node'> = {}): Reading {
   }
 }
 
-export function honour(reading: Reading, ask: Ask, options: JobOptions): void {
+export function honour(reading: Reading, option: Ask, options: JobOptions): void {
   reading.options.push(options)
-  for (const key of Object.keys(options)) cameFrom(reading, key as keyof JobOptions, ask)
-  reading.settings.push({ line: ask.line, option: ask.written, value: ask.value })
+  for (const key of Object.keys(options)) cameFrom(reading, key as keyof JobOptions, option)
+  reading.settings.push({ line: option.line, option: option.written, value: option.value })
 }
 
-export function cameFrom(reading: Reading, key: keyof JobOptions, ask: Ask): void {
-  reading.lines[key] = ask.line
-  reading.written[key] = ask.written
+export function cameFrom(reading: Reading, key: keyof JobOptions, option: Ask): void {
+  reading.lines[key] = option.line
+  reading.written[key] = option.written
 }
 
-/** Notes something that concerns no single option. */
+/** Records a note that is not about a single option. */
 export function note(reading: Reading, line: number, why: string): void {
   reading.ignored.push({ line, option: 'note', why })
 }
 
-/** Any of several queues would do, so the first is taken. */
-export function noteQueues(reading: Reading, ask: Ask): void {
-  const [first, ...others] = ask.value.trim().split(/[\s,]+/)
-  if (others.length > 0) note(reading, ask.line, `of the queues ${ask.value} the first, ${first}`)
+/** Notes that only the first queue in a list is used, since any of them is acceptable. */
+export function noteQueues(reading: Reading, option: Ask): void {
+  const [first, ...others] = option.value.trim().split(/[\s,]+/)
+  if (others.length > 0)
+    note(reading, option.line, `using ${first}, the first of the queues ${option.value}`)
 }
 
-/** Honours a value, or notes what is wrong with it. */
-export function take(reading: Reading, ask: Ask, read: Outcome<JobOptions, BadValue>): void {
-  if (read.ok) honour(reading, ask, read.value)
-  else refuseValue(reading, ask, read.refusal)
+/** Applies a parsed value, or records its error. */
+export function take(reading: Reading, option: Ask, read: Outcome<JobOptions, BadValue>): void {
+  if (read.ok) honour(reading, option, read.value)
+  else refuseValue(reading, option, read.refusal)
 }
 
-export function refuseValue(reading: Reading, ask: Ask, { detail, unless }: BadValue): void {
-  if (unless === undefined) faultOf(reading, ask, 'bad_value', detail)
-  else unlessSaid(reading, ask, { reason: 'bad_value', detail, unless: [unless] })
+export function refuseValue(reading: Reading, option: Ask, { detail, unless }: BadValue): void {
+  if (unless === undefined) faultOf(reading, option, 'bad_value', detail)
+  else unlessSaid(reading, option, { reason: 'bad_value', detail, unless: [unless] })
 }
 
-export function ignore(reading: Reading, ask: Ask, why: string): void {
-  reading.ignored.push({ line: ask.line, option: ask.written, why })
+export function ignore(reading: Reading, option: Ask, why: string): void {
+  reading.ignored.push({ line: option.line, option: option.written, why })
 }
 
-export function overridden(reading: Reading, ask: Ask, why: string): void {
-  reading.ignored.push({ line: ask.line, option: ask.written, why, overridden: true })
+export function overridden(reading: Reading, option: Ask, why: string): void {
+  reading.ignored.push({ line: option.line, option: option.written, why, overridden: true })
 }
 
-export function unsupported(reading: Reading, ask: Ask, why: string): void {
-  faultOf(reading, ask, 'unsupported', why)
+export function unsupported(reading: Reading, option: Ask, why: string): void {
+  faultOf(reading, option, 'unsupported', why)
 }
 
-/** An option that only one cluster understands: a fault, unless its owner says what is needed. */
-export function local(reading: Reading, ask: Ask, what = 'it'): void {
+/** Rejects a cluster-specific option, unless the user states the job's actual requirements. */
+export function local(reading: Reading, option: Ask, what = 'it'): void {
   const detail =
-    `${what} names something of one cluster, and the job may run at another: say ` +
-    'what it needs with --require, which counts over it (--require true: nothing)'
-  const fault = { reason: 'unsupported', detail } as const
-  unlessSaid(reading, ask, { ...fault, unless: ['requirements', 'sites'] })
+    `${what} is cluster-specific, and the job may run elsewhere; override it by stating the ` +
+    "job's requirements with --require (--require true for none)"
+  const error = { reason: 'unsupported', detail } as const
+  unlessSaid(reading, option, { ...error, unless: ['requirements', 'sites'] })
 }
 
 /**
- * [SCRIPT-5] A node for one job alone. If the script says how many cores it uses, that is only a
- * wish. Otherwise it means all that the node has.
+ * [SCRIPT-5] Handles a request for exclusive use of a node. If the script specifies a core count,
+ * the request is only a preference. Otherwise it requests all resources of a node, whose size is
+ * returned.
  */
 export function alone(
   reading: Reading,
-  ask: Ask,
-  says: { readonly cores: boolean },
+  option: Ask,
+  specified: { readonly cores: boolean },
 ): NodeSize | undefined {
-  if (says.cores) {
-    ignore(reading, ask, 'its cores are its own, but others may share the node')
+  if (specified.cores) {
+    ignore(reading, option, 'the job has dedicated cores, but other jobs may share the node')
     return undefined
   }
   const { node } = reading
   if (!node) {
-    const detail = `${wholeNodeUnknown}: say how many cores are needed (#GRID --cores does)`
-    unlessSaid(reading, ask, { reason: 'unsupported', detail, unless: ['cores'] })
+    const detail = `${wholeNodeUnknown}; specify the number of cores, for example with #GRID --cores`
+    unlessSaid(reading, option, { reason: 'unsupported', detail, unless: ['cores'] })
     return undefined
   }
-  cameFrom(reading, 'cores', ask)
-  reading.settings.push({ line: ask.line, option: ask.written, value: ask.value })
-  noteWhole(reading, ask, `${node.cores} cores`)
+  cameFrom(reading, 'cores', option)
+  reading.settings.push({ line: option.line, option: option.written, value: option.value })
+  noteWhole(reading, option, `${node.cores} cores`)
   return node
 }
 
-export function noteWhole(reading: Reading, ask: Ask, taken: string): void {
+export function noteWhole(reading: Reading, option: Ask, size: string): void {
   note(
     reading,
-    ask.line,
-    `${ask.written}: taken for ${taken}, as most nodes of this site have; at ` +
-      'another site others may share the node',
+    option.line,
+    `${option.written}: interpreted as ${size}, the most common node size at this site; at ` +
+      'another site, other jobs may share the node',
   )
 }
 
-/** A chunk that takes whole nodes. Memory that the script names stays. */
+/** Expands a chunk to entire nodes. An explicit memory request is preserved. */
 export function wholeChunk(node: NodeSize, chunk: ChunkOption): ChunkOption {
   return {
     ...chunk,
@@ -236,87 +241,87 @@ export function wholeChunk(node: NodeSize, chunk: ChunkOption): ChunkOption {
 
 export function unlessSaid(
   reading: Reading,
-  ask: Ask,
-  fault: Pick<OpenFault, 'reason' | 'detail' | 'unless'>,
+  option: Ask,
+  error: Pick<OpenFault, 'reason' | 'detail' | 'unless'>,
 ): void {
-  reading.open.push({ ...fault, line: ask.line, option: ask.written })
+  reading.open.push({ ...error, line: option.line, option: option.written })
 }
 
 export function faultOf(
   reading: Reading,
-  ask: Pick<Ask, 'line' | 'written'>,
+  option: Pick<Ask, 'line' | 'written'>,
   reason: DirectiveFault['reason'],
   detail: string,
 ): void {
-  reading.faults.push({ reason, line: ask.line, option: ask.written, detail })
+  reading.faults.push({ reason, line: option.line, option: option.written, detail })
 }
 
-/** A word with a wrong dash, which therefore belongs to no option. */
+/** Reports a word that starts with a typographic dash, and so is not an option. */
 export function otherDash(
   reading: Reading,
-  ask: Pick<Ask, 'line' | 'written'>,
+  option: Pick<Ask, 'line' | 'written'>,
   word: string,
 ): void {
   const detail =
-    `'${word.slice(0, 60)}' begins with a dash that is no - (word processors make ` +
-    'it): type it anew'
-  faultOf(reading, ask, 'stray_word', detail)
+    `'${word.slice(0, 60)}' starts with a typographic dash, as inserted by word processors; ` +
+    'replace it with -'
+  faultOf(reading, option, 'stray_word', detail)
 }
 
-/** After so many faults no more hints are given, because searching for them takes longest. */
+/** No suggestions are made after this many errors, because finding them is the slowest step. */
 const hintsMax = 100
 
 export function unknownOption(
   reading: Reading,
-  ask: Pick<Ask, 'line' | 'written'>,
+  option: Pick<Ask, 'line' | 'written'>,
   name: string,
   known: readonly string[],
 ): void {
-  // A name of one or two letters is similar to any other.
-  const tells = name.length > 2 && reading.faults.length < hintsMax
-  const near = tells ? nearest(bare(name), known.map(bare)) : undefined
-  const meant = near === undefined ? undefined : known.find((one) => bare(one) === near)
-  const hint = meant === undefined ? '' : `; did you mean ${meant}?`
-  faultOf(reading, ask, 'unknown_option', `there is no such option${hint}`)
+  // A name of one or two letters is similar to almost any other.
+  const shouldSuggest = name.length > 2 && reading.faults.length < hintsMax
+  const near = shouldSuggest ? nearest(bare(name), known.map(bare)) : undefined
+  const suggestion = near === undefined ? undefined : known.find((one) => bare(one) === near)
+  const hint = suggestion === undefined ? '' : `; did you mean ${suggestion}?`
+  faultOf(reading, option, 'unknown_option', `unknown option${hint}`)
 }
 
-/** Without its dashes, which would make short names look alike. */
+/** Strips the leading dashes, which would make short names look similar. */
 function bare(option: string): string {
   return option.replace(/^-+/, '')
 }
 
-/** Takes the last option of each name, and reports earlier ones as ignored. */
+/** Keeps the last occurrence of each option, and reports earlier ones as overridden. */
 export function lastWins(
   reading: Reading,
-  asks: readonly Ask[],
+  given: readonly Ask[],
   accumulates: (name: string) => boolean = () => false,
 ): Ask[] {
-  return decided(reading, asks, accumulates, true)
+  return resolveDuplicates(reading, given, accumulates, true)
 }
 
 export function firstWins(
   reading: Reading,
-  asks: readonly Ask[],
+  given: readonly Ask[],
   accumulates: (name: string) => boolean = () => false,
 ): Ask[] {
-  return decided(reading, asks, accumulates, false)
+  return resolveDuplicates(reading, given, accumulates, false)
 }
 
-function decided(
+function resolveDuplicates(
   reading: Reading,
-  asks: readonly Ask[],
+  given: readonly Ask[],
   accumulates: (name: string) => boolean,
   last: boolean,
 ): Ask[] {
   const winners = new Map<string, Ask>()
-  for (const ask of asks) {
-    if (last || !winners.has(ask.name)) winners.set(ask.name, ask)
+  for (const option of given) {
+    if (last || !winners.has(option.name)) winners.set(option.name, option)
   }
-  return asks.filter((ask) => {
-    const winner = winners.get(ask.name)!
-    if (winner === ask || accumulates(ask.name)) return true
-    if (winner.value !== ask.value || winner.written !== ask.written) {
-      overridden(reading, ask, `${place(winner)} says otherwise, and counts`)
+  return given.filter((option) => {
+    const winner = winners.get(option.name)!
+    if (winner === option || accumulates(option.name)) return true
+    if (winner.value !== option.value || winner.written !== option.written) {
+      overridden(reading, option, `${place(winner)} overrides it`)
     }
     return false
   })
@@ -326,20 +331,20 @@ export function place({ line }: { readonly line: number }): string {
   return line === 0 ? 'the command line' : `line ${line}`
 }
 
-/** The name of an option in messages, with the prefix of its directive. */
+/** Formats an option's name for messages, with its directive prefix. */
 export function writtenAs(prefix: string, line: number, option: string): string {
   return line === 0 ? option : `${prefix} ${option}`
 }
 
-/** `line 3: #SBATCH --mem: expected …` */
-export function describeFault(fault: DirectiveFault): string {
-  const option = fault.option === '' ? '' : `${fault.option}: `
-  return `${fault.line === 0 ? '' : `line ${fault.line}: `}${option}${fault.detail}`
+/** Formats an error as `line 3: #SBATCH --mem: expected …`. */
+export function describeFault(error: DirectiveFault): string {
+  const option = error.option === '' ? '' : `${error.option}: `
+  return `${error.line === 0 ? '' : `line ${error.line}: `}${option}${error.detail}`
 }
 
 const nothing: Readonly<Record<string, string>> = {}
 
-/** Looks up a key of the table itself, not one that all objects inherit. */
+/** Looks up an own property of a table, ignoring inherited ones. */
 export function entry<T>(table: Readonly<Record<string, T>>, key: string): T | undefined {
   return Object.hasOwn(table ?? nothing, key) ? table[key] : undefined
 }

@@ -1,19 +1,22 @@
-// Splits a script into lines and words as the schedulers do: finds the first command, joins lines
-// at a backslash, and splits directives.
+// Splits a script into lines and words as the schedulers do: finds the first command, joins
+// continuation lines, and tokenizes directives.
 
-/** Dashes that word processors and web pages put in place of `-`. No scheduler accepts them. */
+/**
+ * Typographic dashes that word processors and web pages substitute for `-`. No scheduler accepts
+ * them.
+ */
 export const otherDashes = '\u2010-\u2015\u2212'
 
 export function beginsWithOtherDash(word: string): boolean {
   return new RegExp(`^[${otherDashes}]`).test(word)
 }
 
-/** The number of the first line that is neither blank nor a comment; 0 = there is none. */
+/** Returns the number of the first line that is neither blank nor a comment; 0 if there is none. */
 export function firstCommandLine(script: string): number {
   return script.split('\n').findIndex((text) => /^\s*[^\s#]/.test(text)) + 1
 }
 
-/** In PBS a line that begins with a colon is no command either. */
+/** Like `firstCommandLine`, but also skips lines that start with a colon, as PBS does. */
 export function firstPbsCommandLine(script: string): number {
   return script.split('\n').findIndex(isPbsCommand) + 1
 }
@@ -23,14 +26,17 @@ export function isPbsCommand(text: string): boolean {
 }
 
 /**
- * Splits words as sbatch does: there are no empty words, and outside quotes a backslash does not
- * protect a blank. Undefined when a quote is not closed.
+ * Splits words as sbatch does: empty words are dropped, and a backslash outside quotes does not
+ * escape whitespace. Returns undefined for an unterminated quote.
  */
 export function sbatchWords(text: string): string[] | undefined {
   return splitWords(text, { blankEnds: true })?.filter((word) => word !== '')
 }
 
-/** Words between blanks, with quotes and backslashes; undefined when a quote is not closed. */
+/**
+ * Splits at whitespace, honoring quotes and backslashes. Returns undefined for an unterminated
+ * quote.
+ */
 export function splitWords(
   text: string,
   { blankEnds = false, comments = true } = {},
@@ -63,7 +69,7 @@ export function splitWords(
   return words
 }
 
-/** A line with those that a backslash at its end joins to it, and their number. */
+/** Joins a line with its backslash continuations, and returns the number of extra lines. */
 export function continued(
   lines: readonly string[],
   index: number,

@@ -1,4 +1,4 @@
-// Reads the options of qsub (PBS Pro and Torque), except for -l (resources.ts).
+// Parses the options of qsub (PBS Pro and Torque), except for -l (resources.ts).
 
 import { readPosixBegin } from '../options/begin-time.ts'
 import { readPbsDependency } from '../options/dependency-syntax.ts'
@@ -26,65 +26,65 @@ import {
 } from '../options/reading.ts'
 
 const ignoredLetters: Readonly<Record<string, string>> = {
-  b: 'it is for the submitting command',
-  C: 'a prefix is changed on the command line only',
-  c: 'no checkpoints are made',
-  E: 'it is for the submitting command',
-  f: 'it is for the submitting command',
-  k: 'output is among the results; gridnode fetch brings it',
-  R: 'output files are what the host left',
-  T: "a label of the host's own",
-  u: 'the account is for the host to choose',
+  b: 'it applies only to the submission command',
+  C: 'the prefix can be changed only on the command line',
+  c: 'checkpointing is not supported',
+  E: 'it applies only to the submission command',
+  f: 'it applies only to the submission command',
+  k: "output is stored with the results; download it with 'gridnode fetch'",
+  R: 'output files are returned as the host left them',
+  T: 'it is a host-specific label',
+  u: 'the host chooses the user account',
 }
 
-const later = 'cannot be honoured'
-const refusedLetters: Readonly<Record<string, string>> = {
-  D: `${later}: a task cannot change its root directory`,
-  G: `${later}: a job has no display`,
-  i: 'standard input is empty; bring the file with #GRID --in and redirect it in the script',
-  I: 'a job of a script is not interactive',
-  K: `${later}: remove the line`,
-  L: `${later}: say it with -l nodes=…:ppn=…`,
-  n: `${later}: ask for all cores and the memory of a node`,
-  X: `${later}: a job has no display`,
-  x: 'a job of a script is not interactive',
+const notSupported = 'not supported'
+const unsupportedLetters: Readonly<Record<string, string>> = {
+  D: `${notSupported}: a task cannot change its root directory`,
+  G: `${notSupported}: jobs have no display`,
+  i: 'standard input is empty; stage the file with #GRID --in and redirect it in the script',
+  I: 'batch jobs are not interactive',
+  K: `${notSupported}: remove the line`,
+  L: `${notSupported}: use -l nodes=…:ppn=…`,
+  n: `${notSupported}: request all cores and memory of a node instead`,
+  X: `${notSupported}: jobs have no display`,
+  x: 'batch jobs are not interactive',
 }
 
-export function treatPbsOption(reading: Reading, ask: Ask, flavor: PbsFlavor): void {
-  const { name, value } = ask
+export function treatPbsOption(reading: Reading, option: Ask, flavor: PbsFlavor): void {
+  const { name, value } = option
   switch (name) {
     case 'a':
-      return take(reading, ask, readPosixBegin(value))
+      return take(reading, option, readPosixBegin(value))
     case 'A':
-      return take(reading, ask, readProject(value))
+      return take(reading, option, readProject(value))
     case 'd':
     case 'w':
       return take(
         reading,
-        ask,
+        option,
         readPath(value, (workDirectory) => ({ workDirectory })),
       )
     case 'e':
       return take(
         reading,
-        ask,
+        option,
         readPath(pathOf(value), (stderrPath) => ({ stderrPath })),
       )
     case 'F':
       reading.switches = { ...reading.switches, scriptArguments: value }
       return
     case 'h':
-      return honour(reading, ask, { hold: true })
+      return honour(reading, option, { hold: true })
     case 'j':
-      return takeJoin(reading, ask)
+      return takeJoin(reading, option)
     case 'J':
       return flavor === 'pbs'
-        ? takeRun(reading, ask)
-        : unsupported(reading, ask, 'Torque knows no arrays of this form; use -t')
+        ? takeRange(reading, option)
+        : unsupported(reading, option, 'Torque does not support this array syntax; use -t')
     case 'm':
       return takeMail(
         reading,
-        ask,
+        option,
         mailOptions({
           start: value.includes('b'),
           end: value.includes('e'),
@@ -93,158 +93,165 @@ export function treatPbsOption(reading: Reading, ask: Ask, flavor: PbsFlavor): v
         }),
       )
     case 'M':
-      return takeMailUser(reading, ask)
+      return takeMailUser(reading, option)
     case 'N':
-      return takeName(reading, ask)
+      return takeName(reading, option)
     case 'o':
       return take(
         reading,
-        ask,
+        option,
         readPath(pathOf(value), (stdoutPath) => ({ stdoutPath })),
       )
     case 'p':
-      return take(reading, ask, readPriority(value.trim()))
+      return take(reading, option, readPriority(value.trim()))
     case 'P':
       return flavor === 'pbs'
-        ? take(reading, ask, readProject(value))
-        : ignore(reading, ask, 'the account is for the host to choose')
+        ? take(reading, option, readProject(value))
+        : ignore(reading, option, 'the host chooses the user account')
     case 'q':
-      return takeQueue(reading, ask)
+      return takeQueue(reading, option)
     case 'r':
-      return takeRerun(reading, ask)
+      return takeRerun(reading, option)
     case 'S':
-      return takeShell(reading, ask)
+      return takeShell(reading, option)
     case 't':
-      return takeTorqueArray(reading, ask)
+      return takeTorqueArray(reading, option)
     case 'v':
-      return take(reading, ask, readVariables(value))
+      return take(reading, option, readVariables(value))
     case 'V':
-      return honour(reading, ask, { wholeEnvironment: true })
+      return honour(reading, option, { wholeEnvironment: true })
     case 'W':
-      return takeAttributes(reading, ask)
+      return takeAttributes(reading, option)
     case 'z':
       reading.switches = { ...reading.switches, quiet: true }
       return
     case 'C':
-      if (ask.line === 0) return
+      if (option.line === 0) return
       break
   }
   const why = entry(ignoredLetters, name)
-  if (why !== undefined) ignore(reading, ask, why)
-  else unsupported(reading, ask, entry(refusedLetters, name) ?? later)
+  if (why !== undefined) ignore(reading, option, why)
+  else unsupported(reading, option, entry(unsupportedLetters, name) ?? notSupported)
 }
 
-/** `host:path` names the host to which the file goes. */
+/** Strips the destination host from `host:path`. */
 function pathOf(text: string): string {
   return text.replace(/^[A-Za-z0-9_.-]*:/, '')
 }
 
-function takeJoin(reading: Reading, ask: Ask): void {
-  if (ask.value === 'n') honour(reading, ask, { joinStreams: false })
-  else if (/^(oe|eo)$/.test(ask.value)) honour(reading, ask, { joinStreams: true })
-  else faultOf(reading, ask, 'bad_value', `expected oe, eo or n, got '${ask.value}'`)
+function takeJoin(reading: Reading, option: Ask): void {
+  if (option.value === 'n') honour(reading, option, { joinStreams: false })
+  else if (/^(oe|eo)$/.test(option.value)) honour(reading, option, { joinStreams: true })
+  else faultOf(reading, option, 'bad_value', `expected oe, eo or n, got '${option.value}'`)
 }
 
-/** PBS Pro: `X-Y[:Z][%max]`, of more than one task. */
-function takeRun(reading: Reading, ask: Ask): void {
-  const [run = '', limit] = ask.value.split('%')
+/** Parses PBS Pro's `X-Y[:Z][%max]`, which must span more than one task. */
+function takeRange(reading: Reading, option: Ask): void {
+  const [run = '', limit] = option.value.split('%')
   const atOnce = limit === undefined ? 0 : integerIn(limit, { min: 1, max: 100_000 })
   const match = /^([0-9]+)-([0-9]+)/.exec(run)
   if (!match || Number(match[1]) >= Number(match[2]) || atOnce === undefined) {
-    return faultOf(reading, ask, 'bad_value', `expected a run such as 1-100:2, got '${ask.value}'`)
+    return faultOf(
+      reading,
+      option,
+      'bad_value',
+      `expected a range such as 1-100:2, got '${option.value}'`,
+    )
   }
-  take(reading, ask, readRun(run, atOnce))
+  take(reading, option, readRun(run, atOnce))
 }
 
-/** Torque: a list such as 0-4,9%2. */
-function takeTorqueArray(reading: Reading, ask: Ask): void {
-  take(reading, ask, readArray(ask.value.replaceAll(' ', '')))
+/** Parses a Torque task list such as 0-4,9%2. */
+function takeTorqueArray(reading: Reading, option: Ask): void {
+  take(reading, option, readArray(option.value.replaceAll(' ', '')))
 }
 
-function takeName(reading: Reading, ask: Ask): void {
-  const form = 'a name without blanks that begins with a letter, a digit or one of _.+-'
-  if (!/^[A-Za-z0-9_.+-][^\s]{0,229}$/.test(ask.value)) {
-    return take(reading, ask, badValue(form, ask.value, 'name'))
+function takeName(reading: Reading, option: Ask): void {
+  const form = 'a name without spaces that starts with a letter, a digit or one of _.+-'
+  if (!/^[A-Za-z0-9_.+-][^\s]{0,229}$/.test(option.value)) {
+    return take(reading, option, badValue(form, option.value, 'name'))
   }
-  take(reading, ask, readJobOption('name', ask.value))
+  take(reading, option, readJobOption('name', option.value))
 }
 
-function takeQueue(reading: Reading, ask: Ask): void {
-  const [queue = '', server] = ask.value.split('@')
+function takeQueue(reading: Reading, option: Ask): void {
+  const [queue = '', server] = option.value.split('@')
   if (server !== undefined && server !== '') {
-    ignore(reading, ask, `the server ${server} is not asked: sites are chosen with #GRID --sites`)
+    ignore(reading, option, `server ${server} is not contacted; select sites with #GRID --sites`)
   }
-  if (queue !== '') take(reading, ask, readQueue(queue))
+  if (queue !== '') take(reading, option, readQueue(queue))
 }
 
-function takeRerun(reading: Reading, ask: Ask): void {
-  if (ask.value === 'y' || ask.value === 'n') honour(reading, ask, { rerun: ask.value === 'y' })
-  else faultOf(reading, ask, 'bad_value', `expected y or n, got '${ask.value}'`)
+function takeRerun(reading: Reading, option: Ask): void {
+  if (option.value === 'y' || option.value === 'n')
+    honour(reading, option, { rerun: option.value === 'y' })
+  else faultOf(reading, option, 'bad_value', `expected y or n, got '${option.value}'`)
 }
 
-/** `path[@host],…`: takes the one without a host. */
-function takeShell(reading: Reading, ask: Ask): void {
-  const parts = ask.value.split(',')
+/** Parses `path[@host],…`, preferring the entry without a host. */
+function takeShell(reading: Reading, option: Ask): void {
+  const parts = option.value.split(',')
   const shell = parts.find((part) => !part.includes('@')) ?? parts[0]!.split('@')[0]!
-  if (/^\/[^\s]*$/.test(shell)) honour(reading, ask, { shell })
-  else faultOf(reading, ask, 'bad_value', `expected an absolute path, got '${ask.value}'`)
+  if (/^\/[^\s]*$/.test(shell)) honour(reading, option, { shell })
+  else faultOf(reading, option, 'bad_value', `expected an absolute path, got '${option.value}'`)
 }
 
 const ignoredAttributes: Readonly<Record<string, string>> = {
-  group_list: 'the account and its groups are for the host to choose',
-  job_radix: 'how processes are started is for the host to decide',
-  release_nodes_on_stageout: 'nodes are free when the task ends',
-  run_count: 'tries are counted by the home',
-  sandbox: 'every task has a directory of its own',
-  tolerate_node_failures: 'a task that loses a node is lost',
-  umask: 'results have your own mask where they are fetched',
-  Keep_Files: 'output is among the results',
-  keep_files: 'output is among the results',
-  Mail_Users: 'say it with -M',
+  group_list: 'the host chooses the user account and its groups',
+  job_radix: 'the host decides how processes are started',
+  release_nodes_on_stageout: 'nodes are released when the task finishes',
+  run_count: 'the home site counts attempts',
+  sandbox: 'every task has its own directory',
+  tolerate_node_failures: 'a task fails if it loses a node',
+  umask: 'your own umask applies when you fetch the results',
+  Keep_Files: 'output is stored with the results',
+  keep_files: 'output is stored with the results',
+  Mail_Users: 'use -M',
 }
 
-/** `-W name=value[,name=value…]`. The values of depend and stagein may have commas. */
-function takeAttributes(reading: Reading, ask: Ask): void {
-  const parts = ask.value.trim().split(/,(?=[A-Za-z_]+=)/)
+/** Parses `-W name=value[,name=value…]`. The values of depend and stagein may contain commas. */
+function takeAttributes(reading: Reading, option: Ask): void {
+  const parts = option.value.trim().split(/,(?=[A-Za-z_]+=)/)
   for (const part of parts) {
     const match = /^\s*([A-Za-z_]+)\s*=\s*([^]*)$/.exec(part)
     if (!match) {
-      faultOf(reading, ask, 'bad_value', `expected name=value, got '${part}'`)
+      faultOf(reading, option, 'bad_value', `expected name=value, got '${part}'`)
       continue
     }
     const [, name = '', value = ''] = match
-    const own = { ...ask, written: `${ask.written} ${name}`, value }
+    const own = { ...option, written: `${option.written} ${name}`, value }
     const why = entry(ignoredAttributes, name)
     if (why !== undefined) ignore(reading, own, why)
     else takeAttribute(reading, own, name)
   }
 }
 
-function takeAttribute(reading: Reading, ask: Ask, name: string): void {
-  const { value } = ask
+function takeAttribute(reading: Reading, option: Ask, name: string): void {
+  const { value } = option
   switch (name) {
     case 'depend':
-      return take(reading, ask, readPbsDependency(value))
+      return take(reading, option, readPbsDependency(value))
     case 'block':
       if (/^true$/i.test(value)) reading.switches = { ...reading.switches, wait: true }
       return
     case 'max_run_subjobs': {
       const atOnce = integerIn(value, { min: 1, max: 100_000 })
-      if (atOnce === undefined) return faultOf(reading, ask, 'bad_value', `got '${value}'`)
+      if (atOnce === undefined)
+        return faultOf(reading, option, 'bad_value', `expected a positive integer, got '${value}'`)
       const array = reading.options.findLast((one) => one.array)?.array
       return array
-        ? honour(reading, ask, { array: { ...array, atOnce } })
-        : ignore(reading, ask, 'the job is no array')
+        ? honour(reading, option, { array: { ...array, atOnce } })
+        : ignore(reading, option, 'the job is not an array')
     }
     case 'interactive':
       return /^false$/i.test(value)
-        ? honour(reading, ask, {})
-        : unsupported(reading, ask, 'a job of a script is not interactive')
+        ? honour(reading, option, {})
+        : unsupported(reading, option, 'batch jobs are not interactive')
     case 'stagein':
     case 'stageout':
-      return unsupported(reading, ask, `say it with #GRID ${name === 'stagein' ? '--in' : '--out'}`)
+      return unsupported(reading, option, `use #GRID ${name === 'stagein' ? '--in' : '--out'}`)
     case 'x':
-      return local(reading, ask)
+      return local(reading, option)
   }
-  return unsupported(reading, ask, later)
+  return unsupported(reading, option, notSupported)
 }

@@ -1,6 +1,6 @@
-// Reads the resources of `-l` of qsub. PBS Pro has chunks (`select=2:ncpus=4:mem=8gb+1:ncpus=16`);
-// its older form and Torque have nodes (`nodes=2:ppn=4+1:ppn=8`). Beside nodes, `mem` is of the
-// whole job and `pmem` of a process. Beside select only resources of the whole job are allowed.
+// Parses the resources of qsub's `-l`. PBS Pro uses chunks (`select=2:ncpus=4:mem=8gb+1:ncpus=16`);
+// its legacy syntax and Torque use nodes (`nodes=2:ppn=4+1:ppn=8`). With nodes, `mem` is per job
+// and `pmem` is per process. With select, only job-wide resources are allowed outside the chunks.
 
 import { divUp } from '../../base/units.ts'
 import type { ChunkOption, EnvironmentOption, JobOptions } from '../options/job-options.ts'
@@ -27,15 +27,15 @@ import {
 } from '../options/reading.ts'
 
 /**
- * Splits all -l into single resources, and takes those that count: in PBS Pro the first of a name
- * in the script, in Torque the last. The command line overrides the script.
+ * Splits all -l options into resources, and resolves duplicates in the script: the first wins in
+ * PBS Pro, the last in Torque. The command line overrides the script.
  */
 export function splitPbsResources(
   reading: Reading,
-  asks: readonly Ask[],
+  given: readonly Ask[],
   flavor: PbsFlavor,
 ): Ask[] {
-  const split = asks.flatMap((ask) => splitOne(reading, ask))
+  const split = given.flatMap((item) => splitOne(reading, item))
   const command = lastWins(
     reading,
     split.filter(({ line }) => line === 0),
@@ -45,20 +45,20 @@ export function splitPbsResources(
   return firstWins(reading, [...command, ...script])
 }
 
-function splitOne(reading: Reading, ask: Ask): Ask[] {
+function splitOne(reading: Reading, item: Ask): Ask[] {
   const found: Ask[] = []
-  for (const part of partsOf(ask.value)) {
+  for (const part of partsOf(item.value)) {
     if (part.trim() === 'wd') {
-      found.push({ ...ask, name: 'wd', value: '', written: `${ask.written} wd` })
+      found.push({ ...item, name: 'wd', value: '', written: `${item.written} wd` })
       continue
     }
     const match = /^([A-Za-z_][A-Za-z0-9_.-]*)\s*=\s*([^]*)$/.exec(part.trim())
     const value = match?.[2]!.replace(/^(["'])([^]*)\1$/, '$2')
     if (match && value !== undefined && value !== '') {
       const name = match[1]!.toLowerCase()
-      found.push({ name, value, line: ask.line, written: `${ask.written} ${name}` })
+      found.push({ name, value, line: item.line, written: `${item.written} ${name}` })
     } else {
-      faultOf(reading, ask, 'bad_value', `expected name=value such as mem=4gb, got '${part}'`)
+      faultOf(reading, item, 'bad_value', `expected name=value such as mem=4gb, got '${part}'`)
     }
   }
   return found
@@ -84,29 +84,29 @@ function partsOf(text: string): string[] {
 }
 
 const ignoredResources: Readonly<Record<string, string>> = {
-  cput: 'the walltime limits the job',
-  pcput: 'the walltime limits the job',
-  epilogue: 'it is a script of one cluster',
-  file: 'the host limits its files',
-  filesystems: 'files travel with the job: bring them with #GRID --in',
-  nice: 'the order of jobs is the policy of each site',
-  prologue: 'it is a script of one cluster',
-  qos: 'priorities and limits are the policy of each site',
-  storage: 'files travel with the job: bring them with #GRID --in',
+  cput: 'the job is limited by its walltime',
+  pcput: 'the job is limited by its walltime',
+  epilogue: 'the script is cluster-specific',
+  file: 'the host sets file size limits',
+  filesystems: 'files are sent with the job; stage them with #GRID --in',
+  nice: 'each site sets its own scheduling policy',
+  prologue: 'the script is cluster-specific',
+  qos: 'each site sets its own priorities and limits',
+  storage: 'files are sent with the job; stage them with #GRID --in',
 }
 
-const refusedResources: Readonly<Record<string, string>> = {
-  min_walltime: 'cannot be honoured: say one walltime',
-  max_walltime: 'cannot be honoured: say one walltime',
+const unsupportedResources: Readonly<Record<string, string>> = {
+  min_walltime: 'not supported: specify a fixed walltime',
+  max_walltime: 'not supported: specify a fixed walltime',
 }
 
-/** Names of clusters for the model of a GPU. */
+/** Resource names that clusters use for the GPU model. */
 const gpuKind = /^(gpu_?(type|model)|accelerator_model)$/
 
-function takeGpuKind(reading: Reading, ask: Ask, gpuModel: string): void {
+function takeGpuKind(reading: Reading, item: Ask, gpuModel: string): void {
   if (gpuModel === 'any') return
   reading.options.push({ gpuModel })
-  cameFrom(reading, 'gpuModel', ask)
+  cameFrom(reading, 'gpuModel', item)
 }
 
 type Resources = ReadonlyMap<string, Ask>
@@ -130,33 +130,33 @@ const ofNodes = new Set([
   'mppdepth',
   'mppmem',
 ])
-const saysCores = /(^|[:+])(ncpus|ppn|cpp|procs)=/i
+const namesCores = /(^|[:+])(ncpus|ppn|cpp|procs)=/i
 
 export function resolvePbsResources(
   reading: Reading,
-  asks: readonly Ask[],
+  given: readonly Ask[],
   flavor: PbsFlavor,
 ): void {
   const nodes = new Map<string, Ask>()
   let whole: NodeSize | undefined
-  for (const ask of asks) {
-    if (ask.name === 'walltime') {
-      take(reading, ask, readPbsTime(ask.value, flavor === 'torque'))
-    } else if (ask.name === 'wd') {
-      honour(reading, ask, { workDirectory: '.' })
-    } else if (ask.name === 'naccesspolicy') {
-      const cores = asks.some(({ name, value }) => saysCores.test(`${name}=${value}`))
-      if (/^(single|unique)/i.test(ask.value)) whole = alone(reading, ask, { cores })
-      else ignore(reading, ask, 'how nodes are shared is the policy of each site')
-    } else if (ofNodes.has(ask.name)) {
-      nodes.set(ask.name, ask)
+  for (const item of given) {
+    if (item.name === 'walltime') {
+      take(reading, item, readPbsTime(item.value, flavor === 'torque'))
+    } else if (item.name === 'wd') {
+      honour(reading, item, { workDirectory: '.' })
+    } else if (item.name === 'naccesspolicy') {
+      const cores = given.some(({ name, value }) => namesCores.test(`${name}=${value}`))
+      if (/^(single|unique)/i.test(item.value)) whole = alone(reading, item, { cores })
+      else ignore(reading, item, 'each site sets its own node sharing policy')
+    } else if (ofNodes.has(item.name)) {
+      nodes.set(item.name, item)
     } else {
-      const why = entry(ignoredResources, ask.name)
-      const never = entry(refusedResources, ask.name)
-      if (why !== undefined) ignore(reading, ask, why)
-      else if (never !== undefined) unsupported(reading, ask, never)
-      else if (gpuKind.test(ask.name)) takeGpuKind(reading, ask, ask.value)
-      else local(reading, ask)
+      const why = entry(ignoredResources, item.name)
+      const rejection = entry(unsupportedResources, item.name)
+      if (why !== undefined) ignore(reading, item, why)
+      else if (rejection !== undefined) unsupported(reading, item, rejection)
+      else if (gpuKind.test(item.name)) takeGpuKind(reading, item, item.value)
+      else local(reading, item)
     }
   }
   const [first] = nodes.values()
@@ -165,22 +165,22 @@ export function resolvePbsResources(
     return
   }
   const before = reading.faults.length
-  const asked = chunksOf(reading, nodes)
-  const chunks = whole ? asked.map((chunk) => wholeChunk(whole, chunk)) : asked
-  const fault = layoutFault(chunks)
+  const requested = chunksOf(reading, nodes)
+  const chunks = whole ? requested.map((chunk) => wholeChunk(whole, chunk)) : requested
+  const error = layoutFault(chunks)
   const about = nodes.get('select') ?? nodes.get('nodes') ?? first
-  if (fault !== undefined) faultOf(reading, about, 'bad_value', fault)
+  if (error !== undefined) faultOf(reading, about, 'bad_value', error)
   if (reading.faults.length > before || chunks.length === 0) return
-  honourNodes(reading, nodes, chunks)
+  applyNodes(reading, nodes, chunks)
 }
 
-function honourNodes(reading: Reading, nodes: Resources, chunks: readonly ChunkOption[]): void {
+function applyNodes(reading: Reading, nodes: Resources, chunks: readonly ChunkOption[]): void {
   const options = layoutOptions(chunks)
   const { cores, ...rest } = options
-  const saysCores =
+  const hasCores =
     reading.written.cores !== undefined || [...nodes.keys()].some((name) => !/^p?v?mem$/.test(name))
-  reading.options.push(saysCores ? options : rest)
-  const shown: JobOptions = saysCores ? options : rest
+  reading.options.push(hasCores ? options : rest)
+  const shown: JobOptions = hasCores ? options : rest
   const from = (...names: readonly string[]): Ask | undefined =>
     names.flatMap((name) => nodes.get(name) ?? [])[0]
   const sources: readonly (readonly [keyof JobOptions, Ask | undefined])[] = [
@@ -193,8 +193,8 @@ function honourNodes(reading: Reading, nodes: Resources, chunks: readonly ChunkO
     ],
     ['gpus', from('ngpus', 'gpus', 'select', 'nodes')],
   ]
-  for (const [key, ask] of sources) {
-    if (ask && (shown[key] !== undefined || shown.chunks)) cameFrom(reading, key, ask)
+  for (const [key, item] of sources) {
+    if (item && (shown[key] !== undefined || shown.chunks)) cameFrom(reading, key, item)
   }
   const packed = sumsOf(chunks).nodes === 1
   const [select, spec] = [nodes.get('select'), nodes.get('nodes')]
@@ -204,8 +204,8 @@ function honourNodes(reading: Reading, nodes: Resources, chunks: readonly ChunkO
   } else if (spec && (nodes.has('ncpus') || /(ncpus|cpp)=/.test(spec.value))) {
     processesOf(reading, spec.value, { word: 'ppn', packed })
   }
-  for (const ask of nodes.values()) {
-    reading.settings.push({ line: ask.line, option: ask.written, value: ask.value })
+  for (const item of nodes.values()) {
+    reading.settings.push({ line: item.line, option: item.written, value: item.value })
   }
 }
 
@@ -214,29 +214,29 @@ function chunksOf(reading: Reading, nodes: Resources): ChunkOption[] {
   if (!select) return nodeChunks(reading, nodes)
   const others = ['nodes', 'ncpus', 'mem', 'vmem', 'procs', 'ngpus', 'mpiprocs', 'ompthreads']
   for (const name of others) {
-    const ask = nodes.get(name)
-    if (ask) {
-      const why = `qsub refuses it beside select (${select.written}); put it into the chunk`
-      unsupported(reading, ask, why)
+    const item = nodes.get(name)
+    if (item) {
+      const why = `qsub rejects it together with select (${select.written}); move it into the chunk`
+      unsupported(reading, item, why)
     }
   }
   return placed(reading, nodes, selectChunks(reading, select))
 }
 
 /**
- * The number of processes on each node, which its file of nodes has: `2+1:mpiprocs=4` becomes `2x1
- * 1x4`, and `1x6` when all are on one node. A chunk without a number has one process, however many
- * cores it has (PBS Pro, User's Guide).
+ * Sets the process count per node for the node file: `2+1:mpiprocs=4` becomes `2x1 1x4`, or `1x6`
+ * if all chunks are on one node. A chunk without a count has one process, regardless of its cores
+ * (PBS Pro User's Guide).
  */
 function processesOf(
   reading: Reading,
   spec: string,
   { word, packed }: { readonly word: 'mpiprocs' | 'ppn'; readonly packed: boolean },
 ): void {
-  const said = new RegExp(`:${word}=([0-9]+)`)
+  const pattern = new RegExp(`:${word}=([0-9]+)`)
   const slots = spec.split('+').map((chunk) => ({
     nodes: Number(/^[0-9]+/.exec(chunk)?.[0] ?? '1'),
-    each: Number(said.exec(`:${chunk}`)?.[1] ?? '1'),
+    each: Number(pattern.exec(`:${chunk}`)?.[1] ?? '1'),
   }))
   if (slots.length > 16) return
   const value = packed
@@ -246,45 +246,50 @@ function processesOf(
   reading.options.push({ runVariables })
 }
 
-/** Taken from the first chunk, even where others are on the same node. */
+/** Sets the thread count from the first chunk, even if other chunks share its node. */
 function threadsOf(reading: Reading, select: string, node: ChunkOption): void {
   const [first = ''] = select.toLowerCase().split('+')
-  const said = /:ompthreads=([0-9]+)/.exec(`:${first}`)?.[1]
-  const value = said ?? /:ncpus=([0-9]+)/.exec(`:${first}`)?.[1] ?? '1'
-  if (said !== undefined || Number(value) !== node.cores) haveThreads(reading, value)
+  const threads = /:ompthreads=([0-9]+)/.exec(`:${first}`)?.[1]
+  const value = threads ?? /:ncpus=([0-9]+)/.exec(`:${first}`)?.[1] ?? '1'
+  if (threads !== undefined || Number(value) !== node.cores) setThreads(reading, value)
 }
 
-/** `N:ncpus=4:mem=8gb+…`. A chunk has one core by default. */
-function selectChunks(reading: Reading, ask: Ask): ChunkOption[] {
+/** Parses `N:ncpus=4:mem=8gb+…`. A chunk has one core by default. */
+function selectChunks(reading: Reading, item: Ask): ChunkOption[] {
   const chunks: ChunkOption[] = []
-  const texts = ask.value.split('+')
+  const texts = item.value.split('+')
   if (!texts.every((text) => /:ncpus=/i.test(`:${text}`))) {
-    note(reading, ask.line, 'a chunk has one core where it does not say ncpus')
+    note(reading, item.line, 'a chunk without ncpus has one core')
   }
   for (const text of texts) {
     const parts = text.split(':')
     const nodes = /^[0-9]+$/.test(parts[0]!) ? countIn(parts.shift()!, nodesMax) : 1
     if (nodes === undefined || text === '') {
-      faultOf(reading, ask, 'bad_value', `expected chunks such as 2:ncpus=4:mem=8gb, got '${text}'`)
+      faultOf(
+        reading,
+        item,
+        'bad_value',
+        `expected chunks such as 2:ncpus=4:mem=8gb, got '${text}'`,
+      )
       return []
     }
     const names = parts.map((part) => part.split('=')[0]!.toLowerCase())
     const twice = names.find((name, i) => names.indexOf(name) < i)
     if (twice !== undefined) {
-      faultOf(reading, ask, 'bad_value', `${twice} stands twice in the chunk '${text}'`)
+      faultOf(reading, item, 'bad_value', `${twice} appears twice in the chunk '${text}'`)
       return []
     }
     let chunk = { nodes, cores: 1, memoryMib: 0, gpus: 0 }
-    for (const part of parts) chunk = { ...chunk, ...chunkPart(reading, ask, part) }
+    for (const part of parts) chunk = { ...chunk, ...chunkPart(reading, item, part) }
     chunks.push(chunk)
   }
   return chunks
 }
 
-function chunkPart(reading: Reading, ask: Ask, part: string): Partial<ChunkOption> {
+function chunkPart(reading: Reading, item: Ask, part: string): Partial<ChunkOption> {
   const match = /^([A-Za-z_][A-Za-z0-9_]*)=(.+)$/.exec(part)
   const [, name = '', value = ''] = match ?? []
-  const own = { ...ask, written: `${ask.written} ${name === '' ? part : name}` }
+  const own = { ...item, written: `${item.written} ${name === '' ? part : name}` }
   switch (name.toLowerCase()) {
     case 'ncpus':
       return { cores: numberOf(reading, own, value) }
@@ -294,23 +299,23 @@ function chunkPart(reading: Reading, ask: Ask, part: string): Partial<ChunkOptio
     case 'mem':
       return { memoryMib: mibOf(reading, own, value) }
     case 'mpiprocs':
-      // With 0 processes its nodes are not in the file of nodes.
+      // With 0 processes, the chunk's nodes are omitted from the node file.
       if (value !== '0') numberOf(reading, own, value)
       return {}
     case 'ompthreads':
       numberOf(reading, own, value)
       return {}
     case 'vmem':
-      ignore(reading, own, 'the memory of a chunk is its mem')
+      ignore(reading, own, 'the memory of a chunk is set by mem')
       return {}
   }
   if (match && gpuKind.test(name)) takeGpuKind(reading, own, value)
   else if (match) local(reading, own)
-  else faultOf(reading, ask, 'bad_value', `expected name=value in the chunk, got '${part}'`)
+  else faultOf(reading, item, 'bad_value', `expected name=value in the chunk, got '${part}'`)
   return {}
 }
 
-function haveThreads(reading: Reading, value: string): void {
+function setThreads(reading: Reading, value: string): void {
   const environment: EnvironmentOption[] = ['NCPUS', 'OMP_NUM_THREADS'].map((name) => ({
     name,
     value,
@@ -318,45 +323,48 @@ function haveThreads(reading: Reading, value: string): void {
   reading.options.push({ environment })
 }
 
-function numberOf(reading: Reading, ask: Ask, value: string): number {
+function numberOf(reading: Reading, item: Ask, value: string): number {
   const count = countIn(value, nodesMax)
   if (count !== undefined) return count
-  faultOf(reading, ask, 'bad_value', `expected a number from 1 to ${nodesMax}, got '${value}'`)
+  faultOf(reading, item, 'bad_value', `expected a number from 1 to ${nodesMax}, got '${value}'`)
   return 1
 }
 
-function mibOf(reading: Reading, ask: Ask, value: string): number {
+function mibOf(reading: Reading, item: Ask, value: string): number {
   const read = pbsMib(value)
   if (read.ok) return read.value
-  faultOf(reading, ask, 'bad_value', read.refusal.detail)
+  faultOf(reading, item, 'bad_value', read.refusal.detail)
   return 0
 }
 
-/** `pack` puts all chunks on one node; `excl`, and `nodes=2#excl`, take nodes whole. */
+/**
+ * Applies `place`: `pack` puts all chunks on one node; `excl` and `nodes=2#excl` request entire
+ * nodes.
+ */
 function placed(reading: Reading, resources: Resources, chunks: ChunkOption[]): ChunkOption[] {
-  const ask = resources.get('place')
+  const item = resources.get('place')
   const of = resources.get('select') ?? resources.get('nodes')
-  const cores = resources.has('ncpus') || saysCores.test(of?.value ?? '')
+  const cores = resources.has('ncpus') || namesCores.test(of?.value ?? '')
   let pack = false
   const nodes = resources.get('nodes')
-  const isAlone = nodes !== undefined && /#(?!shared\b)/.test(nodes.value)
-  let whole = isAlone ? alone(reading, nodes, { cores }) : undefined
-  if (ask)
-    for (const word of ask.value.toLowerCase().split(':')) {
+  const isExclusive = nodes !== undefined && /#(?!shared\b)/.test(nodes.value)
+  let whole = isExclusive ? alone(reading, nodes, { cores }) : undefined
+  if (item)
+    for (const word of item.value.toLowerCase().split(':')) {
       if (word === 'pack') pack = true
       else if (/^excl(host)?$/.test(word)) {
-        whole = alone(reading, ask, { cores })
+        whole = alone(reading, item, { cores })
       } else if (word.startsWith('group=')) {
-        ignore(reading, ask, 'which of its nodes it takes is for the host to decide')
+        ignore(reading, item, 'the host selects the nodes')
       } else if (!/^(free|v?scatter|shared?)$/.test(word)) {
-        faultOf(reading, ask, 'bad_value', `expected free, pack or scatter, got '${word}'`)
+        faultOf(reading, item, 'bad_value', `expected free, pack or scatter, got '${word}'`)
       }
     }
   const laid = pack && chunks.length > 0 ? [{ ...sumsOf(chunks), nodes: 1 }] : chunks
   return whole ? laid.map((chunk) => wholeChunk(whole, chunk)) : laid
 }
 
-/** Without select: nodes=, procs= or ncpus=, and the memory of the job or of a process. */
+/** Builds chunks without select, from nodes=, procs= or ncpus=, and memory per job or process. */
 function nodeChunks(reading: Reading, resources: Resources): ChunkOption[] {
   const nodes = resources.get('nodes')
   const chunks = nodes ? nodesChunks(reading, nodes) : oneChunk(reading, resources)
@@ -366,12 +374,12 @@ function nodeChunks(reading: Reading, resources: Resources): ChunkOption[] {
   const gpus = resources.get('ngpus') ?? resources.get('gpus')
   const each = gpus && gpus.value !== '0' ? numberOf(reading, gpus, gpus.value) : 0
   const threaded = resources.get('ompthreads')
-  if (threaded) haveThreads(reading, String(numberOf(reading, threaded, threaded.value)))
+  if (threaded) setThreads(reading, String(numberOf(reading, threaded, threaded.value)))
   return placed(
     reading,
     resources,
     chunks.map((chunk) => {
-      // Beside nodes, ncpus is the sum over all processes, which all have the same number of cores.
+      // With nodes, ncpus is the total over all processes, which all have the same number of cores.
       const wide = total === undefined ? 0 : divUp(chunk.cores * total, sums.cores)
       const cores = Math.max(chunk.cores, wide)
       const memoryMib = Math.max(chunk.memoryMib, memoryOf(reading, resources, { cores, sums }))
@@ -380,11 +388,11 @@ function nodeChunks(reading: Reading, resources: Resources): ChunkOption[] {
   )
 }
 
-/** Cray: the number of processes, in all and on a node, and the cores and memory of each. */
+/** Parses Cray resources: processes in total and per node, and cores and memory per process. */
 function crayChunks(reading: Reading, resources: Resources): ChunkOption[] {
   const number = (name: string, otherwise: number): number => {
-    const ask = resources.get(name)
-    return ask ? numberOf(reading, ask, ask.value) : otherwise
+    const item = resources.get(name)
+    return item ? numberOf(reading, item, item.value) : otherwise
   }
   const processes = number('mppwidth', 1)
   const depth = number('mppdepth', 1)
@@ -401,41 +409,41 @@ function crayChunks(reading: Reading, resources: Resources): ChunkOption[] {
 function oneChunk(reading: Reading, resources: Resources): ChunkOption[] {
   const isCray = ['mppnppn', 'mppdepth', 'mppmem'].some((name) => resources.has(name))
   if (isCray) return crayChunks(reading, resources)
-  const ask =
+  const item =
     resources.get('ncpus') ??
     resources.get('procs') ??
     resources.get('mppwidth') ??
     resources.get('mpiprocs')
-  const cores = ask ? numberOf(reading, ask, ask.value) : 1
-  if (ask && cores > 1 && ask.name !== 'ncpus') {
+  const cores = item ? numberOf(reading, item, item.value) : 1
+  if (item && cores > 1 && item.name !== 'ncpus') {
     const why =
-      'no number of nodes is said: all processes lie on one; say it with ' + 'nodes=2:ppn=8'
-    note(reading, ask.line, why)
+      'no node count is specified, so all processes run on one node; use nodes=2:ppn=8 for more'
+    note(reading, item.line, why)
   }
   return [{ nodes: 1, cores, memoryMib: 0, gpus: 0 }]
 }
 
 /**
- * `2:ppn=4:gpus=1+1:ppn=8`; cpp and ncpus are cores of a process. Names of nodes and properties
- * belong to one cluster.
+ * Parses `2:ppn=4:gpus=1+1:ppn=8`; cpp and ncpus are cores per process. Node names and properties
+ * are cluster-specific.
  */
-function nodesChunks(reading: Reading, ask: Ask): ChunkOption[] {
-  const [spec = ''] = ask.value.split('#')
+function nodesChunks(reading: Reading, item: Ask): ChunkOption[] {
+  const [spec = ''] = item.value.split('#')
   return spec.split('+').map((text): ChunkOption => {
     const parts = text.split(':')
-    const nodes = /^[0-9]+$/.test(parts[0]!) ? numberOf(reading, ask, parts.shift()!) : 1
+    const nodes = /^[0-9]+$/.test(parts[0]!) ? numberOf(reading, item, parts.shift()!) : 1
     let chunk = { nodes, cores: 1, memoryMib: 0, gpus: 0 }
     let [processes, coresOfEach] = [1, 1]
     for (const part of parts) {
       const [name = '', value = ''] = part.split('=')
-      const own = { ...ask, written: `${ask.written} ${name}` }
+      const own = { ...item, written: `${item.written} ${name}` }
       if (name === 'ppn') processes = numberOf(reading, own, value)
       else if (/^(ncpus|cpp)$/.test(name)) coresOfEach = numberOf(reading, own, value)
       else if (/^n?gpus$/.test(name)) chunk = { ...chunk, gpus: numberOf(reading, own, value) }
       else if (name === 'mem') chunk = { ...chunk, memoryMib: mibOf(reading, own, value) }
       else if (name === 'mpiprocs') numberOf(reading, own, value)
       else if (/^(shared|exclusive(_(thread|process))?|default|reseterr)$/.test(name)) {
-        ignore(reading, own, 'how its GPUs are set is for the host to decide')
+        ignore(reading, own, 'the host sets the GPU mode')
       } else {
         local(reading, own, name === '' ? 'this' : name)
       }
@@ -449,17 +457,17 @@ interface Within {
   readonly sums: ChunkOption
 }
 
-/** The memory of a node: its share of the job's, or that of its processes. */
+/** Returns the memory of a node: its share of the job's memory, or the sum for its processes. */
 function memoryOf(reading: Reading, resources: Resources, { cores, sums }: Within): number {
   const [mem, pmem] = [resources.get('mem'), resources.get('pmem')]
   const known = mem ?? pmem
   const [total, each] = known ? [mem, pmem] : [resources.get('vmem'), resources.get('pvmem')]
   for (const name of known ? ['vmem', 'pvmem'] : []) {
-    const ask = resources.get(name)
-    const isSaid = reading.ignored.some(
-      ({ option, line }) => option === ask?.written && line === ask.line,
+    const item = resources.get(name)
+    const isReported = reading.ignored.some(
+      ({ option, line }) => option === item?.written && line === item.line,
     )
-    if (ask && !isSaid) ignore(reading, ask, `the memory is that of ${known!.name}`)
+    if (item && !isReported) ignore(reading, item, `the memory is set by ${known!.name}`)
   }
   const share = total ? divUp(mibOf(reading, total, total.value), sums.nodes) : 0
   return Math.max(share, each ? mibOf(reading, each, each.value) * cores : 0)

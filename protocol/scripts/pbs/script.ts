@@ -1,10 +1,10 @@
-// Reads a PBS script and the arguments of qsub, as qsub reads them. `#PBS` may follow blanks and
-// stands before the first command. A backslash joins lines, and each line is a list of words of its
-// own.
+// Parses a PBS script and the arguments of qsub, as qsub does. `#PBS` may be indented and must
+// precede the first command. A backslash continues a line, and each line is a separate argument
+// list.
 //
-// PBS Pro (OpenPBS) and Torque differ in their options, in whether unknown words are an error, and
-// in which of two equal resources counts: the first in PBS Pro, the last in Torque. Of other equal
-// options the last counts.
+// PBS Pro (OpenPBS) and Torque differ in their options, in whether stray words are an error, and in
+// which duplicate resource wins: the first in PBS Pro, the last in Torque. For other duplicate
+// options, the last wins.
 
 import {
   faultOf,
@@ -28,15 +28,15 @@ import {
 import { treatPbsOption } from './options.ts'
 import { resolvePbsResources, splitPbsResources } from './resources.ts'
 
-/** Options that take a value have a colon after them, as for getopt. */
+/** Option letters in getopt notation: a colon marks those that take a value. */
 export const pbsLetters: Readonly<Record<PbsFlavor, string>> = {
   pbs: 'a:A:c:C:e:fhIj:J:k:l:m:M:N:o:p:q:r:R:S:u:v:VW:XzP:G',
   torque: 'a:A:b:c:C:d:D:e:EfF:hi:Ij:J:k:K:l:L:m:M:nN:o:p:P:q:r:S:t:T:u:v:Vw:W:Xxz',
 }
 
-/** Chunks, arrays and projects, which only PBS Pro has. */
+/** Matches chunks, arrays and projects, which only PBS Pro has. */
 const onlyPro = /(^|[\s,l])(select|place)=|(^|\s)-[JP]/
-/** Forms that only Torque accepts. The last is a comment after options. */
+/** Syntax that only Torque accepts. The last pattern is a comment after options. */
 const onlyTorque: readonly RegExp[] = [
   /(^|\s)-[tdwFnTxKLbiED](\s|$|[0-9./"'])/,
   /(^|[\s,])(procs|gres|naccesspolicy|gpus|feature|qos|advres|tpn|trl)=/,
@@ -46,9 +46,8 @@ const onlyTorque: readonly RegExp[] = [
 ]
 
 /**
- * Decides for which of the two a script was written: for Torque, if it has anything that only
- * Torque accepts. Otherwise both read it alike, except for repeated resources, where PBS Pro is
- * assumed.
+ * Detects the PBS variant of a script: Torque if it uses Torque-only syntax. Otherwise PBS Pro is
+ * assumed; the two then differ only for duplicate resources.
  */
 export function pbsFlavor(script: string): PbsFlavor {
   const stop = firstPbsCommandLine(script)
@@ -62,9 +61,13 @@ export function pbsFlavor(script: string): PbsFlavor {
 
 export function readPbs(input: DialectInput, flavor: PbsFlavor): Reading {
   const reading = newReading(input)
-  const command = commandAsks(reading, [...(input.variables ?? []), ...(input.args ?? [])], flavor)
-  const script = scriptAsks(reading, input.script ?? '', {
-    flavour: flavor,
+  const command = commandOptions(
+    reading,
+    [...(input.variables ?? []), ...(input.args ?? [])],
+    flavor,
+  )
+  const script = scriptOptions(reading, input.script ?? '', {
+    flavor,
     prefix: prefixOf(command),
   })
   const all = [...script, ...command]
@@ -74,107 +77,110 @@ export function readPbs(input: DialectInput, flavor: PbsFlavor): Reading {
     all.filter(({ name }) => name === 'l'),
     flavor,
   )
-  for (const ask of lastWins(
+  for (const option of lastWins(
     reading,
     all.filter(({ name }) => name !== 'l'),
     isList,
   )) {
-    treatPbsOption(reading, ask, flavor)
+    treatPbsOption(reading, option, flavor)
   }
   resolvePbsResources(reading, resources, flavor)
   return reading
 }
 
-/** The prefix of directives. -C of the command line changes it; an empty one turns them off. */
+/**
+ * Returns the directive prefix. -C on the command line changes it; an empty prefix disables
+ * directives.
+ */
 function prefixOf(command: readonly Ask[]): string {
   return command.findLast(({ name }) => name === 'C')?.value ?? '#PBS'
 }
 
-function scriptAsks(
+function scriptOptions(
   reading: Reading,
   script: string,
-  { flavour, prefix }: { flavour: PbsFlavor; prefix: string },
+  { flavor, prefix }: { flavor: PbsFlavor; prefix: string },
 ): Ask[] {
-  const asks: Ask[] = []
+  const given: Ask[] = []
   let stop = 0
   const lines = script.split('\n')
   for (let index = 0; index < lines.length; index++) {
     const line = index + 1
     const trimmed = lines[index]!.trimStart()
     if (prefix === '' || !trimmed.startsWith(prefix)) {
-      // Continued lines of a directive are not looked at here.
+      // Continuation lines of a directive never reach this branch.
       if (stop === 0 && isPbsCommand(lines[index]!)) stop = line
       continue
     }
     if (stop > 0 && line > stop) {
       if (!/^#PBS\s*-/.test(trimmed)) continue
-      const why = `it comes after the first command (line ${stop}), where directives end`
+      const why = `it follows the first command (line ${stop}), where directives end`
       reading.ignored.push({ line, option: prefix, why })
       continue
     }
     const whole = continued(lines, index)
     index += whole.more
     const words = pbsWords(whole.text.trimStart().slice(prefix.length))
-    const ask = { line, written: prefix }
+    const option = { line, written: prefix }
     if (words === undefined) {
-      faultOf(reading, ask, 'quote', 'a quote that is not closed')
+      faultOf(reading, option, 'quote', 'unterminated quote')
       continue
     }
-    const { rest } = readOptions(reading, words, { line, flavour, prefix, asks })
-    strayWords(reading, rest, { line, flavour, prefix })
+    const { rest } = readOptions(reading, words, { line, flavor, prefix, given })
+    strayWords(reading, rest, { line, flavor, prefix })
   }
-  return asks
+  return given
 }
 
-/** PBS Pro refuses a line with words that belong to no option. Torque passes over them. */
+/** Reports words that are not part of an option. PBS Pro rejects the line; Torque ignores them. */
 function strayWords(
   reading: Reading,
   rest: readonly string[],
-  { line, flavour, prefix }: { line: number; flavour: PbsFlavor; prefix: string },
+  { line, flavor, prefix }: { line: number; flavor: PbsFlavor; prefix: string },
 ): void {
   const [first] = rest
   if (first === undefined) return
-  const ask = { name: '', value: '', line, written: prefix }
+  const option = { name: '', value: '', line, written: prefix }
   const shown = rest.join(' ').slice(0, 60)
   const dashed = rest.find(beginsWithOtherDash)
-  if (dashed !== undefined) otherDash(reading, ask, dashed)
-  else if (flavour === 'torque') ignore(reading, ask, `'${shown}' belongs to no option`)
+  if (dashed !== undefined) otherDash(reading, option, dashed)
+  else if (flavor === 'torque') ignore(reading, option, `'${shown}' is not part of any option`)
   else if (first.startsWith('#')) {
-    const detail = `a comment after options is an error for qsub: '${shown}'; remove it`
-    faultOf(reading, ask, 'stray_word', detail)
+    const detail = `qsub rejects a comment after options: '${shown}'; remove it`
+    faultOf(reading, option, 'stray_word', detail)
   } else {
-    faultOf(reading, ask, 'stray_word', `expected an option such as -l, got '${shown}'`)
+    faultOf(reading, option, 'stray_word', `expected an option such as -l, got '${shown}'`)
   }
 }
 
-function commandAsks(reading: Reading, args: readonly string[], flavor: PbsFlavor): Ask[] {
-  const asks: Ask[] = []
+function commandOptions(reading: Reading, args: readonly string[], flavor: PbsFlavor): Ask[] {
+  const given: Ask[] = []
   const { rest, command } = readOptions(reading, args, {
     line: 0,
-    flavour: flavor,
+    flavor,
     prefix: '',
-    asks,
+    given,
   })
   reading.operands = rest
   if (command) reading.switches = { ...reading.switches, command: true }
-  return asks
+  return given
 }
 
 interface Into {
   readonly line: number
-  readonly flavour: PbsFlavor
+  readonly flavor: PbsFlavor
   readonly prefix: string
-  readonly asks: Ask[]
+  readonly given: Ask[]
 }
 
-/** As GNU getopt: letters may be joined, and words between options are moved to the end. */
+/** Parses options as GNU getopt does: flags may be combined, and operands are moved to the end. */
 function readOptions(
   reading: Reading,
   words: readonly string[],
-  { line, flavour, prefix, asks }: Into,
+  { line, flavor, prefix, given }: Into,
 ): { rest: string[]; command: boolean } {
   const rest: string[] = []
-  const known = pbsLetters[flavour]
+  const known = pbsLetters[flavor]
   for (let at = 0; at < words.length; at++) {
     const word = words[at]!
     if (word === '--') return { rest: [...rest, ...words.slice(at + 1)], command: line === 0 }
@@ -195,20 +201,23 @@ function readOptions(
         break
       }
       if (known[found + 1] !== ':') {
-        asks.push({ name: letter, value: '', line, written })
+        given.push({ name: letter, value: '', line, written })
         continue
       }
       const joined = word.slice(i + 1)
       const value = joined === '' ? words[++at] : joined
-      if (value !== undefined) asks.push({ name: letter, value, line, written })
-      else faultOf(reading, { line, written }, 'missing_value', 'a value is missing')
+      if (value !== undefined) given.push({ name: letter, value, line, written })
+      else faultOf(reading, { line, written }, 'missing_value', 'missing value')
       break
     }
   }
   return { rest, command: false }
 }
 
-/** Quotes group words and are removed, a backslash protects a character; undefined: not closed. */
+/**
+ * Splits a line into words, honoring quotes and backslashes. Returns undefined for an unterminated
+ * quote.
+ */
 function pbsWords(text: string): string[] | undefined {
   const words: string[] = []
   let word: string | undefined

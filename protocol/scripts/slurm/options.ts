@@ -1,5 +1,6 @@
-// Lists the options of Slurm's sbatch (22.05): which take a value, which may be abbreviated, and
-// what becomes of each. layout.ts computes the cores, nodes and memory that they ask for together.
+// Lists the options of Slurm's sbatch 22.05: whether they take a value, how they may be
+// abbreviated, and how each is handled. layout.ts computes the cores, nodes and memory that they
+// request in combination.
 
 import { ok, type Outcome } from '../../base/outcome.ts'
 import { readAs, readSlurmBegin } from '../options/begin-time.ts'
@@ -20,17 +21,17 @@ export type SbatchTreatment =
   | { readonly kind: 'honoured'; readonly options: JobOptions }
   /** Its effect depends on other options (layout.ts). */
   | { readonly kind: 'layout' }
-  /** For the submitting command. */
+  /** It applies to the submission command. */
   | { readonly kind: 'switch' }
   | { readonly kind: 'ignored'; readonly why: string }
-  /** Only one cluster understands it. */
+  /** It is cluster-specific. */
   | { readonly kind: 'local' }
-  /** No fault if one of the options in `unless` is given to gridnode itself. */
+  /** It is an error, unless one of the gridnode options in `unless` is set. */
   | { readonly kind: 'refused'; readonly why: string; readonly unless?: Unless }
 
 type Unless = readonly (keyof JobOptions)[]
 
-/** Takes a value always (`=`), never (` `), or only when joined by `=` (`?`). */
+/** The value is required (`=`), not allowed (` `), or optional and attached with `=` (`?`). */
 type Takes = '=' | ' ' | '?'
 
 const longOptions: ReadonlyMap<string, Takes> = new Map(
@@ -94,7 +95,7 @@ const shortOptions: Readonly<Record<string, string>> = {
   x: 'exclude',
 }
 
-/** Two names of one option. */
+/** Maps aliases to canonical option names. */
 const synonyms: Readonly<Record<string, string>> = {
   'tasks-per-node': 'ntasks-per-node',
   'ntasks-per-tres': 'ntasks-per-gpu',
@@ -112,13 +113,13 @@ function optionOf(name: string): SbatchOption {
   return { name: entry(synonyms, name) ?? name, takes: longOptions.get(name)! }
 }
 
-/** A long option by its name or by an unambiguous abbreviation, as in getopt. */
+/** Finds a long option by name or unambiguous abbreviation, as getopt does. */
 export function findLongOption(word: string): SbatchOption | 'unknown' | readonly string[] {
   if (longOptions.has(word)) return optionOf(word)
-  const meant = sbatchOptionNames.filter((name) => name.startsWith(word))
-  if (word === '' || meant.length === 0) return 'unknown'
-  const [first, ...others] = new Set(meant.map((name) => optionOf(name).name))
-  return others.length === 0 ? { ...optionOf(meant[0]!), name: first! } : meant
+  const candidates = sbatchOptionNames.filter((name) => name.startsWith(word))
+  if (word === '' || candidates.length === 0) return 'unknown'
+  const [first, ...others] = new Set(candidates.map((name) => optionOf(name).name))
+  return others.length === 0 ? { ...optionOf(candidates[0]!), name: first! } : candidates
 }
 
 export function findShortOption(letter: string): SbatchOption | undefined {
@@ -126,54 +127,55 @@ export function findShortOption(letter: string): SbatchOption | undefined {
   return name === undefined ? undefined : optionOf(name)
 }
 
-const placement = 'which of its nodes and processors it takes is for the host to decide'
-const command = 'it is for the submitting command'
+const placement = 'the host selects the nodes and CPUs'
+const command = 'it applies only to the submission command'
 const ignoredOptions: Readonly<Record<string, string>> = {
-  'acctg-freq': 'the host decides how often it measures',
-  clusters: 'only sbatch takes it for names of sites; here use #GRID --sites',
-  comment: 'a note for people',
+  'acctg-freq': 'the host sets the sampling interval',
+  clusters: 'only sbatch interprets it as site names; use #GRID --sites instead',
+  comment: 'it is only a comment',
   contiguous: placement,
   'core-spec': placement,
-  'cpu-freq': 'the host decides how fast its processors run',
+  'cpu-freq': 'the host sets the CPU frequency',
   'delay-boot': placement,
   distribution: placement,
-  exclude: 'other sites have other nodes',
-  'get-user-env': "a task has the host's environment and what #GRID --env or --export names",
+  exclude: 'node names are cluster-specific',
+  'get-user-env':
+    "a task gets the host's environment plus the variables from #GRID --env or --export",
   'gpu-bind': placement,
-  'gpu-freq': 'the host decides how fast its processors run',
+  'gpu-freq': 'the host sets the GPU frequency',
   'gres-flags': placement,
   hint: placement,
-  'ignore-pbs': '#PBS lines are not read anyway',
-  'kill-on-invalid-dep': 'a task that waits for what can never be is ended',
+  'ignore-pbs': '#PBS lines are always ignored',
+  'kill-on-invalid-dep': 'a task whose dependency can never be satisfied is always cancelled',
   'mail-type': notTold,
   'mail-user': noAddress,
   'mem-bind': placement,
-  network: 'how nodes are connected is for the host to decide',
-  nice: 'the order of jobs is the policy of each site',
-  'no-kill': 'a task that loses a node is lost',
+  network: 'the host configures the network',
+  nice: 'each site sets its own scheduling policy',
+  'no-kill': 'a task fails if it loses a node',
   'ntasks-per-core': placement,
   'ntasks-per-socket': placement,
-  overcommit: 'a task has its cores to itself',
-  oversubscribe: 'a task has its cores to itself',
-  prefer: 'it is a wish; say what is needed with #GRID --require',
+  overcommit: 'tasks always have dedicated cores',
+  oversubscribe: 'tasks always have dedicated cores',
+  prefer: 'it is only a preference; state requirements with #GRID --require',
   priority: 'only an operator may set it',
-  profile: 'the host decides what it measures',
-  propagate: "the limits are the host's",
-  qos: 'priorities and limits are the policy of each site',
+  profile: 'the host configures profiling',
+  propagate: 'the host sets resource limits',
+  qos: 'each site sets its own priorities and limits',
   quiet: command,
-  reservation: 'it is of one cluster: the job waits for its turn',
+  reservation: 'reservations are cluster-specific; the job is queued normally',
   'spread-job': placement,
   switches: placement,
   'thread-spec': placement,
   'threads-per-core': placement,
-  'time-min': 'the walltime is the one of --time',
+  'time-min': 'the walltime is set by --time',
   'use-min-nodes': placement,
   verbose: command,
   'wait-all-nodes': placement,
-  wckey: "a label for one cluster's accounting",
+  wckey: 'it is a cluster-specific accounting label',
 }
 
-/** The valid values of ignored options, which sbatch checks. */
+/** Valid values of ignored options, because sbatch still validates them. */
 const adviceForms: Readonly<Record<string, readonly [RegExp, string]>> = {
   'mail-type': [
     new RegExp(
@@ -185,7 +187,7 @@ const adviceForms: Readonly<Record<string, readonly [RegExp, string]>> = {
   ],
 }
 
-const later = 'cannot be honoured'
+const notSupported = 'not supported'
 
 const localOptions = /^(cluster-constraint|constraint|nodefile|nodelist)$/
 
@@ -213,7 +215,7 @@ const layoutOptions = new Set([
 const switchOptions = new Set(['parsable', 'quiet', 'test-only', 'wait', 'wrap'])
 
 const readers: Readonly<Record<string, (text: string) => Outcome<JobOptions, BadValue>>> = {
-  // Slurm does so, too: Physics and physics are one account.
+  // As in Slurm, Physics and physics are the same account.
   account: (text) => readProject(text.toLowerCase()),
   array: readArray,
   begin: readSlurmBegin,
@@ -227,8 +229,8 @@ const readers: Readonly<Record<string, (text: string) => Outcome<JobOptions, Bad
     noneIsNull(text) === '/dev/null'
       ? ok({})
       : badValue(
-          '/dev/null: standard input is empty; bring the file with #GRID --in and redirect ' +
-            'it in the script',
+          '/dev/null (standard input is empty; stage the file with #GRID --in and redirect it ' +
+            'in the script)',
           text,
         ),
   'job-name': (text) => readJobOption('name', text),
@@ -253,7 +255,7 @@ function noneIsNull(path: string): string {
   return path.toLowerCase() === 'none' ? '/dev/null' : path
 }
 
-/** With an empty value (`--account=`) sbatch ignores these. */
+/** sbatch ignores these options if their value is empty (`--account=`). */
 const mayBeEmpty = new Set([
   'account',
   'array',
@@ -269,7 +271,7 @@ const mayBeEmpty = new Set([
   'partition',
 ])
 
-/** How one option is treated; `text` is its value, or empty. */
+/** Determines how an option is handled. `text` is its value, or empty. */
 export function treatSbatchOption(name: string, text: string): Outcome<SbatchTreatment, BadValue> {
   if (layoutOptions.has(name)) return ok({ kind: 'layout' })
   if (switchOptions.has(name)) return ok({ kind: 'switch' })
@@ -293,16 +295,17 @@ export function treatSbatchOption(name: string, text: string): Outcome<SbatchTre
   if (ignored !== undefined) return ok({ kind: 'ignored', why: ignored })
   if (name === 'tmp') {
     const why =
-      'how much room hosts have on their disks is not known: say --require true if any ' +
-      'will do, or name sites with --sites'
+      'the disk space of hosts is unknown; use --require true to accept any host, or select ' +
+      'sites with --sites'
     return ok({ kind: 'refused', why, unless: ['requirements', 'sites'] })
   }
-  return ok({ kind: 'refused', why: later })
+  return ok({ kind: 'refused', why: notSupported })
 }
 
 /**
- * `[B:]USR1[@60]`: the signal is sent this long before the walltime ends, to the script (B) or to
- * what srun started. A variable tells the task's preface to send it.
+ * Parses `[B:]USR1[@60]`: the signal is sent that many seconds before the walltime expires, to the
+ * script (B) or to the processes that srun started. A variable instructs the task's preface to send
+ * it.
  */
 function readSignal(text: string): Outcome<JobOptions, BadValue> {
   const form = /^(?:([BR]{1,2}):)?(?:SIG)?([A-Z]{3,4}[12]?|[1-9][0-9]?)(?:@([0-9]{1,5}))?$/i
@@ -316,7 +319,7 @@ function readSignal(text: string): Outcome<JobOptions, BadValue> {
   return ok({ environment: [{ name: 'GRIDNODE_SIGNAL', value }] })
 }
 
-/** ALL (the whole environment), NONE, or names with or without values. */
+/** Parses ALL (the entire environment), NONE, or names with optional values. */
 function readExport(text: string): Outcome<JobOptions, BadValue> {
   if (/^(none|nil)$/i.test(text)) return ok({})
   const parts = text.split(',')

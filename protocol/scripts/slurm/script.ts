@@ -1,9 +1,9 @@
-// Reads a Slurm script and the arguments of sbatch, as sbatch reads them. `#SBATCH` stands in the
-// first column, before the first command, and all lines together are one list of words. The command
-// line overrides the script, and the last of equal options counts.
+// Parses a Slurm script and the arguments of sbatch, as sbatch does. `#SBATCH` must start in the
+// first column and precede the first command, and all lines form one argument list. The command
+// line overrides the script, and the last occurrence of an option wins.
 //
-// A job with several kinds of nodes (`#SBATCH hetjob`) has a component for each. Options that are
-// not about nodes are taken from the first.
+// A heterogeneous job (`#SBATCH hetjob`) has one component per node type. Options that are not
+// about nodes are taken from the first component.
 
 import type { ChunkOption, JobOptions } from '../options/job-options.ts'
 import { joinChunks, layoutFault } from '../options/node-layout.ts'
@@ -40,36 +40,36 @@ const prefix = '#SBATCH'
 export function readSlurm(input: DialectInput): Reading {
   const reading = newReading(input)
   const script = scriptComponents(reading, input.script ?? '')
-  const variables = commandAsks(reading, input.variables ?? [])
-  const command = commandAsks(reading, input.args ?? [])
+  const variables = commandOptions(reading, input.variables ?? [])
+  const command = commandOptions(reading, input.args ?? [])
   const adds = (name: string): boolean => name === 'mail-type'
-  const components = script.map((asks, i) =>
-    lastWins(reading, i === 0 ? [...asks, ...variables, ...command] : asks, adds),
+  const components = script.map((given, i) =>
+    lastWins(reading, i === 0 ? [...given, ...variables, ...command] : given, adds),
   )
   const chunks: ChunkOption[] = []
   const layout = new Map<string, Ask>()
   const memories: (Ask | undefined)[] = []
   let isWhole = true
-  /** Tasks of the first component, where the script runs. */
+  /** The task count of the first component, where the script runs. */
   let tasks = 1
-  components.forEach((asks, i) => {
+  components.forEach((given, i) => {
     const own = new Map<string, Ask>()
     let whole: Ask | undefined
-    for (const ask of asks) {
-      if (ask.name === 'exclusive') {
-        if (takeAlone(reading, ask, asks)) whole = ask
-      } else if (treatAsk(reading, ask, i === 0)) {
-        const meant = allMemory(reading, ask)
-        own.set(meant.name, meant)
+    for (const item of given) {
+      if (item.name === 'exclusive') {
+        if (takeExclusive(reading, item, given)) whole = item
+      } else if (handleOption(reading, item, i === 0)) {
+        const expanded = allMemory(reading, item)
+        own.set(expanded.name, expanded)
       }
     }
-    // Of the options about nodes, only --mem also counts for later components.
+    // Of the node options, only --mem is inherited by later components.
     const inherited = i === 0 ? undefined : memories.at(-1)
     if (inherited && !own.has('mem')) own.set('mem', inherited)
     memories.push(own.get('mem'))
     if (whole) takeNode(reading.node!, whole, own)
     onlyOneMemory(reading, own, variables)
-    for (const [name, ask] of own) layout.set(i === 0 ? name : `${name} ${i}`, ask)
+    for (const [name, item] of own) layout.set(i === 0 ? name : `${name} ${i}`, item)
     if (own.size === 0) chunks.push({ nodes: 1, cores: 1, memoryMib: 0, gpus: 0 })
     else {
       const found = sbatchLayout(reading, own)
@@ -79,70 +79,70 @@ export function readSlurm(input: DialectInput): Reading {
     }
   })
   const joined = components.length > 1 ? joinChunks(chunks) : chunks
-  const fault = components.length > 1 ? layoutFault(joined) : undefined
+  const error = components.length > 1 ? layoutFault(joined) : undefined
   const [first] = layout.values()
-  if (fault !== undefined && first) faultOf(reading, first, 'bad_value', fault)
+  if (error !== undefined && first) faultOf(reading, first, 'bad_value', error)
   else if (first && isWhole) {
     honourLayout(reading, layout, { chunks: joined, tasks, components: components.length })
   }
   return reading
 }
 
-/** The options of each component. */
+/** Returns the options of each component. */
 function scriptComponents(reading: Reading, script: string): Ask[][] {
   const components: OptionWord[][] = [[]]
   const stop = firstCommandLine(script)
   script.split('\n').forEach((text, index) => {
     const line = index + 1
     if (!text.startsWith(prefix)) return
-    const ask = { line, written: prefix }
+    const item = { line, written: prefix }
     if (stop > 0 && line > stop) {
-      const why = `it comes after the first command (line ${stop}), where directives end`
+      const why = `it follows the first command (line ${stop}), where directives end`
       reading.ignored.push({ line, option: prefix, why })
       return
     }
     const words = sbatchWords(text.slice(prefix.length))
-    if (words === undefined) faultOf(reading, ask, 'quote', 'a quote that is not closed')
+    if (words === undefined) faultOf(reading, item, 'quote', 'unterminated quote')
     else if (/^(hetjob|packjob)$/.test(words[0] ?? '')) components.push([])
     else for (const word of words) components.at(-1)!.push({ text: word, line })
   })
-  return components.map((words) => readWords(reading, words).asks)
+  return components.map((words) => readWords(reading, words).given)
 }
 
-function commandAsks(reading: Reading, args: readonly string[]): Ask[] {
+function commandOptions(reading: Reading, args: readonly string[]): Ask[] {
   const words = args.map((text) => ({ text, line: 0 }))
-  const { asks, rest } = readWords(reading, words)
+  const { given, rest } = readWords(reading, words)
   reading.operands = rest
-  return asks
+  return given
 }
 
-/** Reads a list of words. On a command line it ends at the script's name. */
+/** Parses an argument list. On a command line, parsing stops at the script name. */
 function readWords(
   reading: Reading,
   words: readonly OptionWord[],
-): { asks: Ask[]; rest: readonly string[] } {
-  const asks: Ask[] = []
+): { given: Ask[]; rest: readonly string[] } {
+  const given: Ask[] = []
   for (let at = 0; at < words.length; at++) {
     const { text, line } = words[at]!
-    if (line === 0 && !/^-./.test(text)) return { asks, rest: restOf(words, at) }
-    if (line === 0 && text === '--') return { asks, rest: restOf(words, at + 1) }
+    if (line === 0 && !/^-./.test(text)) return { given, rest: restOf(words, at) }
+    if (line === 0 && text === '--') return { given, rest: restOf(words, at + 1) }
     const found =
       text.startsWith('--') && text !== '--'
         ? longOption(reading, text, line)
-        : shortOption(reading, text, line, asks)
+        : shortOption(reading, text, line, given)
     if (!found) continue
     let { value } = found
     if (value === undefined && found.takes === '=') {
       const next = words[++at]
       if (!next) {
-        faultOf(reading, found, 'missing_value', 'a value is missing')
+        faultOf(reading, found, 'missing_value', 'missing value')
         continue
       }
       value = next.text
     }
-    asks.push({ name: found.name, value: value ?? '', line, written: found.written })
+    given.push({ name: found.name, value: value ?? '', line, written: found.written })
   }
-  return { asks, rest: [] }
+  return { given, rest: [] }
 }
 
 function restOf(words: readonly OptionWord[], from: number): string[] {
@@ -162,31 +162,36 @@ function longOption(reading: Reading, text: string, line: number): Found | undef
   const name = equals < 0 ? text.slice(2) : text.slice(2, equals)
   const value = equals < 0 ? undefined : text.slice(equals + 1)
   const written = writtenAs(prefix, line, `--${name}`)
-  const ask = { line, written }
+  const item = { line, written }
   const option = findLongOption(name)
   if (option === 'unknown') {
     unknownOption(
       reading,
-      ask,
+      item,
       `--${name}`,
       sbatchOptionNames.map((known) => `--${known}`),
     )
     return undefined
   }
   if (!('takes' in option)) {
-    const meant = option.map((one) => `--${one}`).join(', ')
-    faultOf(reading, ask, 'unknown_option', `may mean ${meant}; write it out`)
+    const candidates = option.map((one) => `--${one}`).join(', ')
+    faultOf(reading, item, 'unknown_option', `ambiguous option; could be ${candidates}`)
     return undefined
   }
   if (option.takes === ' ' && value !== undefined) {
-    faultOf(reading, ask, 'bad_value', `takes no value, got '${value}'`)
+    faultOf(reading, item, 'bad_value', `takes no value, got '${value}'`)
     return undefined
   }
   return { ...option, written, line, value }
 }
 
-/** `-c 4`, `-c4`, and flags in one word: `-Hv`. */
-function shortOption(reading: Reading, text: string, line: number, asks: Ask[]): Found | undefined {
+/** Parses `-c 4`, `-c4`, and combined flags such as `-Hv`. */
+function shortOption(
+  reading: Reading,
+  text: string,
+  line: number,
+  given: Ask[],
+): Found | undefined {
   if (!/^-[^-]/.test(text)) {
     const detail = `expected an option such as --cpus-per-task=4, got '${text}'`
     faultOf(reading, { line, written: line === 0 ? '' : prefix }, 'stray_word', detail)
@@ -197,118 +202,128 @@ function shortOption(reading: Reading, text: string, line: number, asks: Ask[]):
     const written = writtenAs(prefix, line, `-${letter}`)
     const option = findShortOption(letter)
     if (!option) {
-      faultOf(reading, { line, written }, 'unknown_option', 'there is no such option')
+      faultOf(reading, { line, written }, 'unknown_option', 'unknown option')
       return undefined
     }
     const rest = text.slice(at + 1)
     if (option.takes !== ' ') {
       return { ...option, written, line, value: rest === '' ? undefined : rest }
     }
-    asks.push({ name: option.name, value: '', line, written })
+    given.push({ name: option.name, value: '', line, written })
   }
   return undefined
 }
 
-/** True when the option counts for the layout. */
-function treatAsk(reading: Reading, ask: Ask, isFirst: boolean): boolean {
-  const treated = treatSbatchOption(ask.name, ask.value)
+/** Handles one option. Returns true if it is a layout option, which the caller must apply. */
+function handleOption(reading: Reading, item: Ask, isFirst: boolean): boolean {
+  const treated = treatSbatchOption(item.name, item.value)
   if (!treated.ok) {
-    refuseValue(reading, ask, treated.refusal)
+    refuseValue(reading, item, treated.refusal)
     return false
   }
   const treatment = treated.value
   switch (treatment.kind) {
     case 'honoured':
-      if (ask.name === 'partition') noteQueues(reading, ask)
-      if (isFirst || isLonger(reading, treatment.options)) honour(reading, ask, treatment.options)
-      else ignore(reading, ask, 'it is taken from the first component')
+      if (item.name === 'partition') noteQueues(reading, item)
+      if (isFirst || isLonger(reading, treatment.options)) honour(reading, item, treatment.options)
+      else ignore(reading, item, 'the value from the first component is used')
       return false
     case 'layout':
       return true
     case 'ignored':
       // sbatch itself applies -M, so it must not report it as ignored.
-      if (ask.name === 'clusters') overridden(reading, ask, treatment.why)
-      else ignore(reading, ask, treatment.why)
-      if (ask.name === 'quiet') reading.switches = { ...reading.switches, quiet: true }
-      if (ask.name === 'clusters') reading.switches = { ...reading.switches, clusters: ask.value }
+      if (item.name === 'clusters') overridden(reading, item, treatment.why)
+      else ignore(reading, item, treatment.why)
+      if (item.name === 'quiet') reading.switches = { ...reading.switches, quiet: true }
+      if (item.name === 'clusters') reading.switches = { ...reading.switches, clusters: item.value }
       return false
     case 'refused': {
       const { why, unless } = treatment
-      if (unless) unlessSaid(reading, ask, { reason: 'unsupported', detail: why, unless })
-      else unsupported(reading, ask, why)
+      if (unless) unlessSaid(reading, item, { reason: 'unsupported', detail: why, unless })
+      else unsupported(reading, item, why)
       return false
     }
     case 'local':
-      local(reading, ask)
+      local(reading, item)
       return false
     case 'switch':
-      takeSwitch(reading, ask)
+      takeSwitch(reading, item)
       return false
   }
 }
 
 const ofCores = /^(ntasks-per-gpu|cpus-per-(task|gpu)|mincpus|extra-node-info)$/
 
-/** Whether cores are named. With one process a node, that process has all of its threads. */
-function saysCores(asks: readonly Ask[]): boolean {
+/**
+ * Returns whether the options specify a core count. A single process per node gets all its threads.
+ */
+function specifiesCores(given: readonly Ask[]): boolean {
   const count = (name: string): number =>
-    Number(/^[0-9]+/.exec(asks.findLast((ask) => ask.name === name)?.value ?? '')?.[0] ?? 1)
+    Number(/^[0-9]+/.exec(given.findLast((item) => item.name === name)?.value ?? '')?.[0] ?? 1)
   return (
-    asks.some(({ name }) => ofCores.test(name)) ||
+    given.some(({ name }) => ofCores.test(name)) ||
     count('ntasks-per-node') > 1 ||
     count('ntasks') > count('nodes')
   )
 }
 
-/** True when the component takes whole nodes. `=user` and `=mcs` only name who may share them. */
-function takeAlone(reading: Reading, ask: Ask, asks: readonly Ask[]): boolean {
-  const cores = ask.value !== '' || saysCores(asks)
-  return alone(reading, ask, { cores }) !== undefined
+/**
+ * Returns true if the component requests entire nodes. `=user` and `=mcs` only restrict sharing.
+ */
+function takeExclusive(reading: Reading, item: Ask, given: readonly Ask[]): boolean {
+  const cores = item.value !== '' || specifiesCores(given)
+  return alone(reading, item, { cores }) !== undefined
 }
 
-/** Sets cores and memory of the component to those of a node. */
+/** Sets the component's cores and memory to those of an entire node. */
 function takeNode(node: NodeSize, whole: Ask, own: Map<string, Ask>): void {
   own.set('mincpus', { ...whole, name: 'mincpus', value: String(node.cores) })
   const perCore = own.get('mem-per-cpu')
   const mib = perCore && slurmMib(perCore.value)
-  const isTooMuch = mib?.ok && mib.value * node.cores > node.memoryMib
-  if (isTooMuch) own.delete('mem-per-cpu')
-  if (isTooMuch || !['mem', 'mem-per-cpu', 'mem-per-gpu'].some((name) => own.has(name))) {
+  const exceedsNode = mib?.ok && mib.value * node.cores > node.memoryMib
+  if (exceedsNode) own.delete('mem-per-cpu')
+  if (exceedsNode || !['mem', 'mem-per-cpu', 'mem-per-gpu'].some((name) => own.has(name))) {
     own.set('mem', { ...(perCore ?? whole), name: 'mem', value: `${node.memoryMib}M` })
   }
 }
 
-/** `--mem=0` is all memory of a node. */
-function allMemory(reading: Reading, ask: Ask): Ask {
+/** Expands `--mem=0` to all memory of a node. */
+function allMemory(reading: Reading, item: Ask): Ask {
   const { node } = reading
-  const isAll = /^mem(-per-[cg]pu)?$/.test(ask.name) && /^0+[KMGT]?B?$/i.test(ask.value)
-  if (!node || !isAll) return ask
-  noteWhole(reading, ask, `${node.memoryMib} MiB`)
-  return { ...ask, name: 'mem', value: `${node.memoryMib}M` }
+  const isAll = /^mem(-per-[cg]pu)?$/.test(item.name) && /^0+[KMGT]?B?$/i.test(item.value)
+  if (!node || !isAll) return item
+  noteWhole(reading, item, `${node.memoryMib} MiB`)
+  return { ...item, name: 'mem', value: `${node.memoryMib}M` }
 }
 
-/** The walltime of the longest component counts for all. */
+/** The longest walltime of any component applies to the entire job. */
 function isLonger(reading: Reading, { walltimeSeconds }: JobOptions): boolean {
-  const so = reading.options.findLast((one) => one.walltimeSeconds !== undefined)?.walltimeSeconds
-  return walltimeSeconds !== undefined && walltimeSeconds > (so ?? 0)
+  const longest = reading.options.findLast(
+    (one) => one.walltimeSeconds !== undefined,
+  )?.walltimeSeconds
+  return walltimeSeconds !== undefined && walltimeSeconds > (longest ?? 0)
 }
 
-function takeSwitch(reading: Reading, ask: Ask): void {
-  if (ask.line > 0) {
-    const refused = ask.name === 'wrap' || ask.name === 'test-only'
+function takeSwitch(reading: Reading, item: Ask): void {
+  if (item.line > 0) {
+    const refused = item.name === 'wrap' || item.name === 'test-only'
     if (refused) {
       const instead =
-        ask.name === 'wrap' ? 'gridnode submit -- COMMAND' : 'gridnode submit --dry-run'
-      unsupported(reading, ask, `it is for the command line: ${instead}`)
+        item.name === 'wrap' ? 'gridnode submit -- COMMAND' : 'gridnode submit --dry-run'
+      unsupported(reading, item, `it is valid only on the command line; use ${instead}`)
     } else {
-      ignore(reading, ask, 'it is for the submitting command: gridnode submit --wait, --quiet')
+      ignore(
+        reading,
+        item,
+        'it applies only to the submission command; use gridnode submit --wait or --quiet',
+      )
     }
     return
   }
   const { switches } = reading
-  switch (ask.name) {
+  switch (item.name) {
     case 'wrap':
-      reading.switches = { ...switches, wrap: ask.value }
+      reading.switches = { ...switches, wrap: item.value }
       break
     case 'test-only':
       reading.switches = { ...switches, testOnly: true }
@@ -325,20 +340,24 @@ function takeSwitch(reading: Reading, ask: Ask): void {
 }
 
 /**
- * --mem, --mem-per-cpu and --mem-per-gpu exclude each other, wherever they are. Only one in a
- * variable is overridden by those that are written.
+ * --mem, --mem-per-cpu and --mem-per-gpu are mutually exclusive, regardless of their source. The
+ * exception is an environment variable, which an explicit option overrides.
  */
-function onlyOneMemory(reading: Reading, asks: Map<string, Ask>, variables: readonly Ask[]): void {
-  const all = ['mem', 'mem-per-cpu', 'mem-per-gpu'].flatMap((name) => asks.get(name) ?? [])
-  const written = all.filter((ask) => !variables.includes(ask))
+function onlyOneMemory(reading: Reading, given: Map<string, Ask>, variables: readonly Ask[]): void {
+  const all = ['mem', 'mem-per-cpu', 'mem-per-gpu'].flatMap((name) => given.get(name) ?? [])
+  const written = all.filter((item) => !variables.includes(item))
   const [first, ...others] = written.length > 0 ? written : all
-  for (const ask of others) {
-    unsupported(reading, ask, `it excludes ${first!.written} (${place(first!)}); keep one of them`)
+  for (const item of others) {
+    unsupported(
+      reading,
+      item,
+      `mutually exclusive with ${first!.written} (${place(first!)}); use only one of them`,
+    )
   }
   if (written.length === 0) return
-  for (const ask of all) {
-    if (written.includes(ask)) continue
-    asks.delete(ask.name)
-    ignore(reading, ask, `${place(first!)} says ${first!.written}, and counts`)
+  for (const item of all) {
+    if (written.includes(item)) continue
+    given.delete(item.name)
+    ignore(reading, item, `${first!.written} (${place(first!)}) overrides it`)
   }
 }
