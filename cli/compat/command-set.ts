@@ -1,5 +1,5 @@
-// Lists the batch commands of each scheduler, and what each does. `gridnode compat` makes its
-// folders from this table.
+// Maps each scheduler's batch commands to their implementations. `gridnode compat` creates its
+// wrapper directories from this table.
 
 import type { Context } from '../base/command.ts'
 import type { Flavor } from './batch/about.ts'
@@ -10,7 +10,7 @@ export type Run = (context: Context, args: readonly string[]) => Promise<number>
 
 type CommandSet = Readonly<Record<string, () => Promise<Run>>>
 
-/** Processes that a command or a library starts. `drmaa-posix` reads the options of that qsub. */
+/** Internal processes that a command or library starts. `drmaa-posix` parses PBS qsub options. */
 export const ownSet: CommandSet = {
   bring: async () => (await import('./batch/copy-back-helper.ts')).bring,
   'drmaa-slurm': drmaaOf('slurm'),
@@ -27,7 +27,7 @@ function drmaaOf(dialect: Dialect): () => Promise<Run> {
 const slurmControl = () => import('./slurm/control.ts')
 const slurmQueries = () => import('./slurm/queries.ts')
 const pbs = () => import('./pbs/commands.ts')
-const pbsPlaces = () => import('./pbs/nodes.ts')
+const pbsNodes = () => import('./pbs/nodes.ts')
 const pbsControl = () => import('./pbs/control.ts')
 const gridEngine = () => import('./grid-engine/commands.ts')
 const lsf = () => import('./lsf/commands.ts')
@@ -38,8 +38,8 @@ function pbsSet(flavor: PbsFlavor): CommandSet {
     qsub: async () => (await pbs()).qsubOf(flavor),
     qstat: async () => (await pbs()).qstatOf(flavor),
     qselect: async () => (await pbs()).qselectOf(flavor),
-    pbsnodes: async () => (await pbsPlaces()).pbsnodes,
-    tracejob: async () => (await pbsPlaces()).tracejob,
+    pbsnodes: async () => (await pbsNodes()).pbsnodes,
+    tracejob: async () => (await pbsNodes()).tracejob,
     qdel: async () => (await pbsControl()).qdelOf(flavor),
     qalter: async () => (await pbsControl()).qalterOf(flavor),
     qsig: async () => (await pbsControl()).qsigOf(flavor),

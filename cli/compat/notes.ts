@@ -1,73 +1,76 @@
-// The end of `gridnode help compat`: the differences between these batch commands and those of a
-// scheduler.
+// Contains the last part of `gridnode help compat`, which describes how these batch commands differ
+// from those of a real scheduler.
 
 export const compatNotes = [
-  'Ids. A job has its id in base ten, the same at every site and in every task. You can ask for ' +
-    'a finished job as long as the site keeps its record. An id has up to 15 digits. For ' +
-    'programs that keep it in 32 bits set GRIDNODE_SHORT_IDS=on: each submission then takes up ' +
-    'to a few seconds of processor time. Jobs of more than 16 KiB with their environment keep ' +
-    'long ids.',
-  'The directory. The directory in which you submit goes along, and the tasks see it under the ' +
-    'same path; only sites with bubblewrap can do that. It is looked at once more a second after ' +
-    'the submission, and the job begins with what is there then. What a task changed, added or ' +
-    'deleted there comes back when it has ended, with the output files. A process that the ' +
-    'submission leaves behind sees to both (not with GRIDNODE_BATCH_HELPER=off); each squeue, ' +
-    'sacct, qstat and bjobs brings files back, too. Until then the job is shown as still running ' +
-    'or completing. At most 4 GiB (GRIDNODE_SHARE_BYTES) and 100,000 files go along; what the ' +
-    'sites have already is not sent again. File times are kept, and links stay links. ' +
-    'What does not go along is named on standard error. Files called stdout and stderr at the ' +
-    'top stay here.',
-  'Files beside it. Files of yours in other directories go along if the script names them, as ' +
-    'the steps of a workflow do (Nextflow links its inputs so). That needs a directory of your ' +
-    'own above both that is not your home directory and has no installed software. Where that is ' +
-    'not enough, name the top: with an empty file .gridnodeignore there, or with GRIDNODE_SHARE.',
-  'Long jobs that run many small ones (parsl and dask start such workers) see files as they were ' +
-    'when the long job began, and their files come back when it ends. Return values are not ' +
-    'touched by this. The workers call the client back over the network. Of permissions only ' +
-    'that to run a file travels, so parsl needs encrypted=False.',
-  'Ignored files. A file .gridnodeignore names the files that are not sent, in the format of ' +
-    'gitignore(5); such files in subdirectories apply too. A line that is a likely mistake ' +
-    '(braces, quotes, a comment after the pattern, a leading ./) is refused with its fix. ' +
-    'The file also marks the top: jobs that you submit below ' +
-    'it take all from there on. GRIDNODE_SHARE names another top. A site that runs your job can ' +
-    'read and change every file that goes along.',
-  'Files that changed twice. What changed here meanwhile is not overwritten: the file of the ' +
-    'task lies beside it as NAME.gridnode-ID, and standard error says so. If several tasks write ' +
-    'one file, the task that ended first has the name, and the next 16 lie beside it, up to ' +
-    "NAME.gridnode-ID-16; where there is a 16th there may be more. 'gridnode fetch' has what " +
-    'each task left.',
-  'Jobs that wait for others (--dependency, -W depend, -hold_jid, -w) also see what those have ' +
-    'changed in the directory, wherever they ran and whether or not it is back here. Of a file ' +
-    "that two of them changed without knowing of each other they see both. So 'snakemake " +
-    "--immediate-submit' works, too.",
-  'Variables. sbatch and bsub send your environment, as usual, but not what belongs to this ' +
-    'login or machine, nor names that look like secrets (*TOKEN*, *PASSWORD*, *_KEY* and the ' +
-    'like); name a variable to send it.',
-  'Defaults. GRIDNODE_BATCH_OPTIONS has options of gridnode submit for all jobs, weaker than the ' +
-    "script and the command: '--walltime=24h --budget=50'. With --require in it, scripts that " +
-    "name things of one cluster are taken as they are. The site's file job-defaults counts under " +
-    'all else. SBATCH_ACCOUNT and the like count over the script and under the command line. The ' +
-    'sge_request files, LSB_DEFAULTQUEUE and LSB_DEFAULTPROJECT count under the script. ' +
-    'PBS_DPREFIX is the prefix of PBS directives. BSUB_QUIET, BSUB_QUIET2 and BSUB_STDERR say ' +
-    'what bsub prints where.',
-  'Answers. Submitting prints the documented line and nothing else; -W, -sync y and -K wait. ' +
-    'Each site is a node, and a job without a queue is in the queue gridnode. Formats that can ' +
-    'be asked for are answered: squeue -o and -O, sacct -o and -P, qstat -f, -x, -F json and -F ' +
-    'dsv, bjobs -o and -json. sacct, qacct, qstat -f and bjobs tell the processor time and ' +
-    'memory of each task; sacct knows jobs, not their steps. A job that was ended for a limit or ' +
-    'by its owner never looks like success: 0:15, 271, 137. qstat of OpenPBS ends with 35 for a ' +
-    'finished job, and shows it with -x.',
-  'Output files. They are written when a task has ended. sbatch --open-mode=append, bsub -o and ' +
-    '-e, and the qsub of Grid Engine append to an existing file; the others replace it. Options ' +
-    'that are accepted but not applied are named on standard error, except with sbatch --quiet.',
-  'DRMAA. With $drmaa_incr_ph$ in drmaa_wd, the directory above it is sent with every task. An ' +
-    'exit code of 130 or 141 is reported as SIGINT or SIGPIPE. If drmaa_v_env is a copy of the ' +
-    "client's environment, its unchanged variables are treated as sbatch treats yours.",
-  'What is different. Interactive jobs, scontrol update, qmsg and a qconf that sets something ' +
-    'are refused; scontrol shows jobs, the config, partitions, nodes and licenses, and holds, ' +
-    'releases, requeues, suspends and resumes jobs. -M with names of sites selects those sites; ' +
-    'any other cluster is taken for the federation, with a warning. sshare and sacctmgr list ' +
-    'your own projects. squeue --start shows begin times and the estimates of hosts. ' +
-    'Torque and Grid Engine start in the directory of submission, never in the home directory. ' +
-    "Without -o LSF would send the output as mail; here 'gridnode logs' shows it.",
+  'Job ids. A job id is a decimal number of up to 15 digits, and is the same at every site and ' +
+    'in every task. A finished job can be queried as long as the site retains its record. For ' +
+    'programs that store ids in 32 bits, set GRIDNODE_SHORT_IDS=on; each submission then takes ' +
+    'up to a few seconds of CPU time. Jobs larger than 16 KiB, including their environment, ' +
+    'still get long ids.',
+  'Working directory. The submission directory is sent with the job, and tasks see it under ' +
+    'the same path; this requires bubblewrap at the host. The directory is rescanned one second ' +
+    'after submission, and the job starts with its contents at that time. When a task finishes, ' +
+    'the files it changed, added or deleted are synchronized back, along with its output files. ' +
+    'A background process started by the submission performs the rescan and the copy-back ' +
+    '(disable it with GRIDNODE_BATCH_HELPER=off); squeue, sacct, qstat and bjobs also copy files ' +
+    'back. Until then, the job is shown as running or completing. At most 4 GiB ' +
+    '(GRIDNODE_SHARE_BYTES) and 100,000 files are sent; data that a site already has is not sent ' +
+    'again. File times and symbolic links are preserved. Files that cannot be sent are reported ' +
+    'on standard error. Top-level files named stdout or stderr are not sent.',
+  'Files in other directories. Your files in other directories are sent if the script ' +
+    'references them, as workflow steps do (Nextflow links its inputs this way). They must share ' +
+    'a parent directory with the job that you own, that is not your home directory, and that ' +
+    'contains no installed software. Otherwise, set the top-level directory explicitly, with an ' +
+    'empty .gridnodeignore file or with GRIDNODE_SHARE.',
+  'Pilot jobs. Long jobs that run many small ones, such as parsl and dask workers, see files ' +
+    'as they were when the long job started, and their files are copied back when it finishes. ' +
+    'Return values are not affected. The workers connect back to the client over the network. ' +
+    'Only the execute permission of a file is preserved, so parsl requires encrypted=False.',
+  'Ignored files. A .gridnodeignore file lists the files that are not sent, in gitignore(5) ' +
+    'format; such files in subdirectories also apply. A line that is probably a mistake (braces, ' +
+    'quotes, a comment after the pattern, a leading ./) is rejected with a suggested fix. The ' +
+    'file also marks the top-level directory: a job submitted anywhere below it is sent the ' +
+    'entire tree. GRIDNODE_SHARE overrides the top-level directory. A site that runs your job ' +
+    'can read and modify every file that is sent.',
+  "Conflicts. A file that was modified locally in the meantime is not overwritten. The task's " +
+    'version is saved next to it as NAME.gridnode-ID, with a message on standard error. If ' +
+    'several tasks write the same file, the first task to finish keeps the name, and the next 16 ' +
+    'versions are saved next to it, up to NAME.gridnode-ID-16; if that file exists, there may be ' +
+    "more versions. 'gridnode fetch' downloads the results of every task.",
+  'Dependencies. A job that depends on other jobs (--dependency, -W depend, -hold_jid, -w) ' +
+    'also sees their changes to the directory, wherever they ran, even before those are copied ' +
+    'back. If two of them changed a file independently, it sees both versions. As a result, ' +
+    "'snakemake --immediate-submit' works.",
+  'Environment. sbatch and bsub export your environment as usual, except for variables ' +
+    'specific to this login or machine and names that look like secrets (*TOKEN*, *PASSWORD*, ' +
+    '*_KEY* and similar). To export such a variable, list it explicitly.',
+  'Defaults. GRIDNODE_BATCH_OPTIONS sets gridnode submit options for all jobs, for example ' +
+    "'--walltime=24h --budget=50'; the script and the command line override them. If it includes " +
+    "--require, scripts with cluster-specific options are accepted unchanged. The site's " +
+    'job-defaults file has the lowest precedence. SBATCH_ACCOUNT and similar variables override ' +
+    'the script, and the command line overrides them. The script overrides sge_request files, ' +
+    'LSB_DEFAULTQUEUE and LSB_DEFAULTPROJECT. PBS_DPREFIX sets the prefix of PBS directives. ' +
+    'BSUB_QUIET, BSUB_QUIET2 and BSUB_STDERR control the messages of bsub.',
+  'Command output. A submission prints only the documented line; -W, -sync y and -K wait for ' +
+    'the job. Each site appears as a node, and a job without a queue is in the queue gridnode. ' +
+    'These output options are supported: squeue -o and -O, sacct -o and -P, qstat -f, -x, -F ' +
+    'json and -F dsv, bjobs -o and -json. sacct, qacct, qstat -f and bjobs report the CPU time ' +
+    'and memory of each task; sacct reports jobs but not job steps. A job that was killed at a ' +
+    'limit or cancelled by its owner never reports success: 0:15, 271, 137. For a finished job, ' +
+    'OpenPBS qstat exits with 35, and qstat -x shows the job.',
+  'Output files. Output files are written when a task finishes. sbatch --open-mode=append, ' +
+    'bsub -o and -e, and Grid Engine qsub append to an existing file; otherwise the file is ' +
+    'replaced. Options that are accepted but ignored are reported on standard error, except with ' +
+    'sbatch --quiet.',
+  'DRMAA. If drmaa_wd contains $drmaa_incr_ph$, the directory above the placeholder is sent ' +
+    'with every task. An exit code of 130 or 141 is reported as SIGINT or SIGPIPE. If ' +
+    "drmaa_v_env is a copy of the client's environment, its unchanged variables are filtered as " +
+    'they are for sbatch.',
+  'Other differences. Interactive jobs, scontrol update, qmsg and configuration changes with ' +
+    'qconf are not supported. scontrol shows jobs, the configuration, partitions, nodes and ' +
+    'licenses, and holds, releases, requeues, suspends and resumes jobs. -M with site names ' +
+    'selects those sites; any other cluster name selects the entire federation, with a warning. ' +
+    "sshare and sacctmgr list your own projects. squeue --start shows begin times and the hosts' " +
+    'estimates. Torque and Grid Engine jobs start in the submission directory, never in the home ' +
+    "directory. Without -o, LSF would email the output; use 'gridnode logs' instead.",
 ].join('\n\n')

@@ -1,5 +1,5 @@
-// Prints the version or the help of a batch command. Workflow managers ask for these to find out
-// which scheduler is there.
+// Prints the version or help text of a batch command. Workflow managers query these to detect the
+// scheduler.
 
 export type Flavor = 'slurm' | 'posix' | 'torque' | 'grid_engine' | 'lsf'
 
@@ -48,7 +48,7 @@ const abouts: Readonly<Record<Flavor, About>> = {
   },
 }
 
-/** Undefined when the command has something else to do. */
+/** Returns the version or help text, or undefined if the arguments request neither. */
 export function aboutText(
   flavor: Flavor,
   name: string,
@@ -60,7 +60,7 @@ export function aboutText(
   if (versionWords.includes(word)) return `${version}\n`
   if (!helpWords.includes(word)) return undefined
   return (
-    `${version}\nusage: ${name} as in the manual of ${title}; it talks to gridnode.\n` +
-    "'gridnode help compat' says what is different.\n"
+    `${version}\nusage: ${name}: see the ${title} manual; this command uses gridnode.\n` +
+    "'gridnode help compat' lists the differences.\n"
   )
 }

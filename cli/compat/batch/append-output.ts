@@ -1,11 +1,11 @@
-// Appends a task's output to a file exactly once, also when a copy-back is interrupted and
-// repeated. The file is extended in place, so that `tail -f` and other writers keep working.
+// Appends a task's output to a file exactly once, even if a copy-back is interrupted and retried.
+// The file is extended in place, so that `tail -f` and other writers keep working.
 //
-// The output is first downloaded to a spool file. Then an intent with the file's present size is
-// stored, the spool is appended, and a receipt replaces the intent.
+// The output is first downloaded to a spool file. Then an intent record with the file's current
+// size is stored, the spool is appended, and a receipt replaces the intent.
 //
-// Invariants: a process completes a stored intent, of any job, before it appends to the same file.
-// A receipt is kept until the job's record lists its task as copied back.
+// Invariants: a process completes any job's stored intent before it appends to the same file. A
+// receipt is retained until the job's record lists its task as copied back.
 
 import type { Stats } from 'node:fs'
 import {
@@ -54,7 +54,7 @@ export async function appendOutput(records: Records, append: Append, write: Writ
   const target = await realpath(append.target).catch(async () =>
     join(await realpath(dirname(append.target)), basename(append.target)),
   )
-  // Jobs of different directories may share a log.
+  // Jobs from different directories may share an output file.
   const release = await records.lock(`append ${target}`)
   if (!release) throw failure('busy', `another command is appending to ${target}`)
   try {
@@ -64,7 +64,7 @@ export async function appendOutput(records: Records, append: Append, write: Writ
     await removeReceipts(receipts, record.brought)
     await complete(intentFile, target)
     if (await statOf(receipt)) return
-    const spool = join((await spoolFolder(target)) ?? records.appendFolder, partPrefix + name)
+    const spool = join((await spoolDirectory(target)) ?? records.appendFolder, partPrefix + name)
     await download(spool, write)
     const intent: Intent = { spool, offset: (await statOf(target))?.size ?? 0, receipt }
     await writeFile(`${intentFile}.part`, JSON.stringify(intent))
@@ -75,14 +75,14 @@ export async function appendOutput(records: Records, append: Append, write: Writ
   }
 }
 
-async function removeReceipts(folder: string, tasks: readonly number[]): Promise<void> {
-  for (const name of await readdir(folder)) {
-    if (tasks.includes(Number.parseInt(name, 10))) await rm(join(folder, name), { force: true })
+async function removeReceipts(directory: string, tasks: readonly number[]): Promise<void> {
+  for (const name of await readdir(directory)) {
+    if (tasks.includes(Number.parseInt(name, 10))) await rm(join(directory, name), { force: true })
   }
 }
 
-/** The target's directory is preferred: a large log may not fit into the home directory's quota. */
-async function spoolFolder(target: string): Promise<string | undefined> {
+/** Prefers the target's directory, because large output may exceed the home directory's quota. */
+async function spoolDirectory(target: string): Promise<string | undefined> {
   if ((await statOf(target))?.isFile() === false) return undefined
   return access(dirname(target), constants.W_OK).then(
     () => dirname(target),
@@ -101,11 +101,11 @@ async function download(spool: string, write: Write): Promise<void> {
   }
 }
 
-/** Carries out the stored intent, if there is one. It may be repeated from any point. */
+/** Executes the stored intent, if any. It is safe to retry after an interruption at any point. */
 async function complete(intentFile: string, target: string): Promise<void> {
   if (!(await statOf(intentFile))) return
   const { spool, offset, receipt } = JSON.parse(await readFile(intentFile, 'utf8')) as Intent
-  // Without its spool the output is downloaded again by its own job.
+  // If the spool is missing, the job that owns the intent downloads the output again.
   if (await statOf(spool)) {
     await using source = await open(spool)
     const start = await bytesPresent(source, target, offset)
@@ -120,19 +120,19 @@ async function complete(intentFile: string, target: string): Promise<void> {
   await rm(spool, { force: true })
 }
 
-/** How many leading bytes of `source` the target already has at `offset`. */
+/** Counts the leading bytes of `source` that the target already contains at `offset`. */
 async function bytesPresent(source: FileHandle, target: string, offset: number): Promise<number> {
   const status = await statOf(target)
   if (!status?.isFile() || status.size <= offset) return 0
   await using file = await open(target)
-  const [wanted, found] = [Buffer.alloc(blockBytes), Buffer.alloc(blockBytes)]
+  const [expected, found] = [Buffer.alloc(blockBytes), Buffer.alloc(blockBytes)]
   for (let present = 0; ; present += blockBytes) {
     const length = Math.min(
-      (await source.read(wanted, 0, blockBytes, present)).bytesRead,
+      (await source.read(expected, 0, blockBytes, present)).bytesRead,
       (await file.read(found, 0, blockBytes, offset + present)).bytesRead,
     )
     let same = 0
-    while (same < length && wanted[same] === found[same]) same++
+    while (same < length && expected[same] === found[same]) same++
     if (same < blockBytes) return present + same
   }
 }

@@ -1,6 +1,6 @@
-// Writes files into a directory from which other jobs may be submitted at the same time.
+// Writes files atomically into a directory from which other jobs may be submitted concurrently.
 //
-// Invariant: a file gets its name only when it is complete, so that no job is sent a half of it.
+// Invariant: a file gets its final name only when complete, so no job receives a partial file.
 
 import {
   access,
@@ -28,15 +28,15 @@ export async function writeWhole(into: string, mode: number, write: Write): Prom
   }
 }
 
-/** Writes a task's output, which may also go to a pipe, or to a file that others share. */
+/** Writes a task's output. The target may also be a pipe or a shared file. */
 export async function writeOutput(target: string, write: Write): Promise<void> {
-  const isThere = (await lstat(target).catch(() => undefined)) !== undefined
-  // With a link, the file is where the link leads.
-  const into = isThere ? await realpath(target).catch(() => undefined) : target
+  const exists = (await lstat(target).catch(() => undefined)) !== undefined
+  // If the target is a symbolic link, write to its destination.
+  const into = exists ? await realpath(target).catch(() => undefined) : target
   const mode = into === undefined ? undefined : await replaceableMode(into)
   if (into === undefined || mode === undefined) return writeTo(target, write)
   await writeWhole(into, mode, async (handle) => {
-    if (isThere) await handle.chmod(mode)
+    if (exists) await handle.chmod(mode)
     await write(handle)
   })
 }
@@ -50,7 +50,10 @@ async function writeTo(path: string, write: Write, mode?: number): Promise<void>
   }
 }
 
-/** Undefined when only the content can be written: for another user's file, a device or a pipe. */
+/**
+ * Returns the mode for a replacement file, or undefined if the target must be written in place,
+ * such as another user's file, a device or a pipe.
+ */
 async function replaceableMode(path: string): Promise<number | undefined> {
   try {
     await access(dirname(path), constants.W_OK)

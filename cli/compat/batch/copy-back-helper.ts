@@ -1,10 +1,10 @@
-// Copies results back without a command: by a background process of the user, which the first
-// submission starts and which ends with the last job. Each command that asks for jobs does the
-// same. So this process only makes it sooner.
+// Copies results back in a background process that runs as the user. The first submission starts
+// it, and it exits after the last job. Every command that queries jobs also copies results back, so
+// the helper only reduces the delay.
 //
-// Invariant: there is one for each user and node. A submission stores its record before it looks
-// for this process. The process looks for records once more after it has released its lock. So no
-// job is overlooked.
+// Invariant: there is one helper per user and daemon, and it misses no job. A submission stores its
+// record before it checks for the helper, and the helper checks for records again after it releases
+// its lock.
 
 import { spawn } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
@@ -18,12 +18,12 @@ import { copyBackOpen } from './rows.ts'
 const program = fileURLToPath(new URL('../../main.ts', import.meta.url))
 const firstMs = 1_000
 const lastMs = 5_000
-/** The pause between looks at the directories of new jobs. */
-const lookMs = 200
-/** How long a node that restarts is waited for. */
-const goneMsMax = 60_000
+/** Interval between checks for job directories that are due for a rescan. */
+const rescanPollMs = 200
+/** Maximum time to wait for a daemon that is restarting. */
+const unreachableMsMax = 60_000
 
-/** False with $GRIDNODE_BATCH_HELPER=off. Then only commands copy results back. */
+/** Returns false if $GRIDNODE_BATCH_HELPER=off. In that case only commands copy results back. */
 export function helperMayRun({ env }: Pick<Terminal, 'env'>): boolean {
   return env['GRIDNODE_BATCH_HELPER'] !== 'off'
 }
@@ -32,7 +32,7 @@ export function startHelper(context: Context): void {
   const { terminal, directory } = context
   if (!helperMayRun(terminal)) return
   if (openRecords(terminal).helperRuns(directory)) return
-  const words = [
+  const args = [
     '--disable-warning=ExperimentalWarning',
     program,
     'compat',
@@ -42,18 +42,20 @@ export function startHelper(context: Context): void {
     'own/bring',
     '--',
   ]
-  const child = spawn(process.execPath, words, {
+  const child = spawn(process.execPath, args, {
     detached: true,
     stdio: 'ignore',
     cwd: '/',
     env: { ...terminal.env },
   })
-  // Without it, the next command copies the results back.
+  // If the helper fails to start, the next command copies the results back.
   child.once('error', () => undefined)
   child.unref()
 }
 
-export async function bring(context: Context): Promise<number> {
+/** Runs the helper until all jobs submitted to this daemon have been copied back. */ export async function bring(
+  context: Context,
+): Promise<number> {
   const { terminal, directory } = context
   const records = openRecords(terminal)
   const isOpen = (): boolean => records.open().some(({ node }) => node === directory)
@@ -70,7 +72,7 @@ export async function bring(context: Context): Promise<number> {
           reachedEpochMs = terminal.nowEpochMs()
         } catch (error) {
           if (!(error instanceof CommandFailure)) throw error
-          if (terminal.nowEpochMs() - reachedEpochMs > goneMsMax) return error.exitCode
+          if (terminal.nowEpochMs() - reachedEpochMs > unreachableMsMax) return error.exitCode
         }
         await terminal.sleep(pauseMs)
       }
@@ -83,7 +85,7 @@ export async function bring(context: Context): Promise<number> {
   return exitCodes.done
 }
 
-/** Runs beside the copying, which may take long. */
+/** Rescans job directories concurrently with the copy-back, which may be slow. */
 async function listLateFiles(
   context: Context,
   records: Records,
@@ -93,9 +95,9 @@ async function listLateFiles(
     try {
       await listAgain(context, records)
     } catch (error) {
-      // A job whose directory cannot be read now begins by itself.
+      // If the directory is unreadable now, the job still starts after its delay.
       if (!(error instanceof CommandFailure)) throw error
     }
-    await context.terminal.sleep(lookMs)
+    await context.terminal.sleep(rescanPollMs)
   }
 }

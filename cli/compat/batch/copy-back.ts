@@ -1,8 +1,8 @@
-// Copies the results of a job's tasks back into the directory of its submission. The user's own
-// command does that, so it has only the user's rights.
+// Copies the results of a job's tasks back into the submission directory. This runs in the user's
+// own process, so it has only the user's permissions.
 //
-// Invariant: whatever could not be copied is reported in the task's error file and by the next
-// batch command, because the process that copies may have no terminal.
+// Invariant: copy failures are reported in the task's error file and by the next batch command,
+// because the copying process may have no terminal.
 
 import { appendFile } from 'node:fs/promises'
 import { basename, resolve } from 'node:path'
@@ -20,12 +20,12 @@ import { shareAt, type Share } from './share.ts'
 import { streamFiles } from './stream-files.ts'
 import { writeStreams } from './write-streams.ts'
 
-const overStates = ['done', 'failed', 'cancelled']
+const finalStates = ['done', 'failed', 'cancelled']
 const notesMax = 20
 
 /**
- * Copies back the results of all tasks that have ended. Returns the jobs that are complete now.
- * What cannot be copied now is left to the next command, and the user is told.
+ * Copies back the results of all finished tasks. If a copy fails, prints a warning and leaves it
+ * for the next command to retry.
  */
 export async function copyBack(
   context: Context,
@@ -35,7 +35,7 @@ export async function copyBack(
   const byRoot = Map.groupBy(
     rows.flatMap((row) => {
       const record = records.get(row.job)
-      return record && !record.whole && hasNews(record, row) ? [{ row, record }] : []
+      return record && !record.whole && hasNewResults(record, row) ? [{ row, record }] : []
     }),
     ({ record }) => record.root,
   )
@@ -46,7 +46,7 @@ export async function copyBack(
       const ordered = found.toSorted(
         (a, b) => (a.row.endedEpochMs ?? 0) - (b.row.endedEpochMs ?? 0),
       )
-      // Another process may have copied some of them while we waited.
+      // Another process may have copied some of these while this one waited for the lock.
       for (const { row } of ordered) await copyJobBack(context, records, row)
     } finally {
       release()
@@ -54,16 +54,16 @@ export async function copyBack(
   }
 }
 
-/** Whether all files of a task are back, so that it may be shown as finished. */
+/** Returns whether a task's files have been copied back, so that it may be shown as finished. */
 export function isBack(record: JobRecord | undefined, task: number): boolean {
   return record === undefined || record.whole || record.brought.includes(task)
 }
 
-function hasNews(record: JobRecord, row: BatchRow): boolean {
+function hasNewResults(record: JobRecord, row: BatchRow): boolean {
   return (
     row.endedEpochMs !== undefined ||
     row.taskRows.some(
-      ({ task, state }) => overStates.includes(state) && !record.brought.includes(task),
+      ({ task, state }) => finalStates.includes(state) && !record.brought.includes(task),
     )
   )
 }
@@ -74,14 +74,14 @@ async function copyJobBack(context: Context, records: Records, row: BatchRow): P
   const share = shareAt(record.root)
   const sent = records.listing(row.job)
   const ended = row.taskRows
-    .filter(({ state }) => overStates.includes(state))
+    .filter(({ state }) => finalStates.includes(state))
     .toSorted((a, b) => (a.endedEpochMs ?? 0) - (b.endedEpochMs ?? 0))
   const crowded = new Set<string>()
   try {
     for (const { task } of ended) {
       if (record.brought.includes(task)) continue
       const one = { share, record, sent, row, task, crowded }
-      await keepNotes(records, one, await bringTask(context, one))
+      await storeNotes(records, one, await copyTaskBack(context, one))
       record = { ...record, brought: [...record.brought, task] }
       records.put(record)
     }
@@ -90,31 +90,31 @@ async function copyJobBack(context: Context, records: Records, row: BatchRow): P
   } catch (error) {
     if (error instanceof CommandFailure && error.code === 'unreachable') throw error
     const message = messageOf(error)
-    await tell(context, `job ${decimalOf(row.job)}: its results are not back yet: ${message}`)
+    await warn(context, `job ${decimalOf(row.job)}: cannot copy results back yet: ${message}`)
   }
 }
 
 interface Task {
   readonly share: Share
   readonly record: JobRecord
-  /** The directory as the task got it. */
+  /** The directory listing that was sent to the task. */
   readonly sent: TreeListing
   readonly row: BatchRow
   readonly task: number
-  /** Files that already have as many versions beside them as this job may add. */
+  /** Files for which this job has reached the limit on conflict copies. */
   readonly crowded: Set<string>
 }
 
 type Messages = Pick<Merge, 'notes' | 'conflicts'>
 
-async function bringTask(context: Context, one: Task): Promise<Messages> {
+async function copyTaskBack(context: Context, one: Task): Promise<Messages> {
   const { share, row, task, crowded } = one
   const client = context.client()
   let tree: ResultTree
   try {
     tree = await client.get<ResultTree>(`/v1/jobs/${row.job}/tree`, { task })
   } catch (error) {
-    // It never ran, or its results could not be fetched. There is nothing to copy.
+    // The task never ran, or its results could not be fetched. There is nothing to copy.
     if (!(error instanceof CommandFailure) || error.code !== 'not_found') throw error
     return { notes: [], conflicts: [] }
   }
@@ -129,8 +129,8 @@ async function bringTask(context: Context, one: Task): Promise<Messages> {
   ]
   if (sent.links?.length && !tree.links) {
     notes.push(
-      'its host runs an earlier version of gridnode, which keeps neither symbolic links ' +
-        'nor file times',
+      'the host runs an earlier version of gridnode, which does not preserve symbolic links or ' +
+        'file times',
     )
   }
   const files = tree.files.filter(
@@ -142,12 +142,16 @@ async function bringTask(context: Context, one: Task): Promise<Messages> {
 }
 
 function requirePath(path: string): void {
-  const fault = pathFault(path)
-  if (fault) throw failure('bad_path', `the node names a result '${path}' (${fault})`)
+  const problem = pathFault(path)
+  if (problem)
+    throw failure('bad_path', `the daemon returned an invalid result path '${path}' (${problem})`)
 }
 
-/** A conflict shows by the file beside the other, so the job's own output stays as it is. */
-async function keepNotes(
+/**
+ * Stores the messages for the next command and appends the notes to the task's error file.
+ * Conflicts are not appended, because the conflict copy already makes them visible.
+ */
+async function storeNotes(
   records: Records,
   { record, row, task }: Task,
   { notes, conflicts }: Messages,
@@ -167,6 +171,6 @@ async function keepNotes(
   await appendFile(resolve(record.directory, error), textOf(notes)).catch(() => undefined)
 }
 
-async function tell(context: Context, text: string): Promise<void> {
+async function warn(context: Context, text: string): Promise<void> {
   await context.terminal.err.write(`gridnode: ${printable(text)}\n`)
 }

@@ -1,6 +1,6 @@
-// Reads options from outside of the script. Variables of sbatch and qsub come before the script's
-// options, and files and variables of qsub and bsub come after them. Gridnode has a variable of its
-// own.
+// Reads options from sources other than the script. Environment variables of sbatch and qsub
+// override the script's options; defaults files and variables of qsub and bsub have lower
+// precedence. Gridnode adds $GRIDNODE_BATCH_OPTIONS.
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -17,7 +17,7 @@ import type { Dialect } from './records.ts'
 
 type Variables = Readonly<Record<string, string | undefined>>
 
-/** The variables of sbatch 22.05 that change a job. The others are only hints. */
+/** Input environment variables of sbatch 22.05 that affect a job. The others are only hints. */
 const sbatchVariables: Readonly<Record<string, string>> = {
   ACCOUNT: 'account',
   ARRAY_INX: 'array',
@@ -50,24 +50,24 @@ const sbatchFlags: Readonly<Record<string, string>> = {
   WAIT: 'wait',
 }
 
-/** Options that come before the script's and after those of the command line. */
+/** Returns the options that override the script but not the command line. */
 export function strongerOptions(dialect: Dialect, env: Variables): string[] {
   if (dialect === 'pbs' || dialect === 'torque') {
     const prefix = env['PBS_DPREFIX']
     return prefix === undefined ? [] : ['-C', prefix]
   }
   if (dialect !== 'slurm') return []
-  const said = (name: string): boolean => env[`SBATCH_${name}`] !== undefined
+  const isSet = (name: string): boolean => env[`SBATCH_${name}`] !== undefined
   const values = Object.entries(sbatchVariables)
-    .filter(([name]) => said(name))
+    .filter(([name]) => isSet(name))
     .map(([name, option]) => `--${option}=${env[`SBATCH_${name}`]}`)
   const flags = Object.entries(sbatchFlags)
-    .filter(([name]) => said(name))
+    .filter(([name]) => isSet(name))
     .map(([, option]) => `--${option}`)
   return [...values, ...flags]
 }
 
-/** Options that count where neither the script nor the command line has them. */
+/** Returns the options that apply only if neither the script nor the command line sets them. */
 export function weakerOptions(
   dialect: Dialect,
   { env, cwd }: Pick<Terminal, 'env' | 'cwd'>,
@@ -95,7 +95,7 @@ function requestOptions(path: string): string[] {
   return text.split('\n').flatMap((line) => splitWords(line) ?? [])
 }
 
-/** $GRIDNODE_BATCH_OPTIONS: options of `gridnode submit`, for what nothing else has set. */
+/** Parses $GRIDNODE_BATCH_OPTIONS: `gridnode submit` options that serve as defaults. */
 export function defaultOptions(env: Readonly<Record<string, string | undefined>>): JobOptions {
   const words = (env['GRIDNODE_BATCH_OPTIONS'] ?? '').split(/\s+/).filter((word) => word !== '')
   const found: JobOptions[] = []

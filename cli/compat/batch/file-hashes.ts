@@ -1,6 +1,6 @@
-// Hashes files chunk by chunk, and caches the hashes of files that have not changed.
+// Hashes files chunk by chunk, and caches the hashes of unchanged files.
 //
-// Invariant: a hash is cached only if its file had not changed for a while, so that no later change
+// Invariant: a hash is cached only if the file was not modified recently, so that no later change
 // is missed.
 
 import type { BigIntStats } from 'node:fs'
@@ -13,14 +13,14 @@ import { limits } from '../../../protocol/base/limits.ts'
 import { failure } from '../../base/failure.ts'
 import type { Terminal } from '../../base/terminal.ts'
 
-/** A file that has changed more recently could change again within the same tick of its clock. */
+/** A file modified more recently could change again within the same file system timestamp. */
 const quietMs = 2_000
-/** Smaller files are read again as fast. */
+/** Below these thresholds, rereading the files is as fast as using the cache. */
 const cacheBytesMin = 16 * 2 ** 20
 const cacheFilesMin = 200
 const cachedRootsMax = 256
 
-/** Whether the error means that there is no such file, or no longer. */
+/** Returns whether the error means that the file does not exist or was removed. */
 export function isGone(error: unknown): boolean {
   const { code } = error as NodeJS.ErrnoException
   return code === 'ENOENT' || code === 'ENOTDIR' || code === 'ESTALE'
@@ -44,14 +44,13 @@ export async function hashOf(
     return read
   } catch (error) {
     if (isGone(error)) return undefined
-    throw failure('no_input', `${path} cannot be read: ${(error as Error).message}`)
+    throw failure('no_input', `cannot read ${path}: ${(error as Error).message}`)
   }
 }
 
 /**
- * Reads a file up to the length that it has when it is opened, because another one may have taken
- * its place since it was listed. Undefined when it has become shorter in the meantime, because its
- * writer has begun again.
+ * Hashes a file up to its length at the time it is opened, because it may have been replaced since
+ * it was listed. Returns undefined if it is truncated while being read.
  */
 export async function readHashes(path: string): Promise<Hashed | undefined> {
   const handle = await open(path, 'r')
@@ -81,24 +80,24 @@ interface Hashes {
   save(): Promise<void>
 }
 
-/** Hashes of files that have not changed, by inode, size and both times. */
+/** Opens the hash cache of a directory. Entries are keyed by path, inode, size, mtime and ctime. */
 export async function openHashes(
   root: string,
   terminal: Pick<Terminal, 'env' | 'nowEpochMs'>,
 ): Promise<Hashes> {
   const { XDG_CACHE_HOME: caches, HOME: home } = terminal.env
-  const folder = join(caches || join(home || homedir(), '.cache'), 'gridnode', 'hashes')
-  const file = join(folder, `${sha256Hex(root).slice(0, 16)}.json`)
+  const directory = join(caches || join(home || homedir(), '.cache'), 'gridnode', 'hashes')
+  const file = join(directory, `${sha256Hex(root).slice(0, 16)}.json`)
   const nowNs = BigInt(terminal.nowEpochMs()) * 1_000_000n
   const keyOf = (path: string, { ino, size, mtimeNs, ctimeNs }: BigIntStats): string =>
     `${path}|${ino}|${size}|${mtimeNs}|${ctimeNs}`
-  let kept = new Map<string, readonly Hash[]>()
+  let cached = new Map<string, readonly Hash[]>()
   try {
-    kept = new Map(
+    cached = new Map(
       Object.entries(JSON.parse(await readFile(file, 'utf8')) as Record<string, readonly Hash[]>),
     )
   } catch {
-    // There is no cache yet, or it is damaged. All files are read.
+    // The cache is missing or corrupt, so all files are read.
   }
   const fresh = new Map<string, readonly Hash[]>()
   let changed = false
@@ -106,7 +105,7 @@ export async function openHashes(
   return {
     get(path, stats) {
       const key = keyOf(path, stats)
-      const hashes = kept.get(key)
+      const hashes = cached.get(key)
       if (hashes) fresh.set(key, hashes)
       return hashes
     },
@@ -120,27 +119,27 @@ export async function openHashes(
     async save() {
       if (!changed || (bytes < cacheBytesMin && fresh.size < cacheFilesMin)) return
       try {
-        await mkdir(folder, { recursive: true, mode: 0o700 })
-        await pruneCache(folder)
+        await mkdir(directory, { recursive: true, mode: 0o700 })
+        await pruneCache(directory)
         const part = `${file}.${process.pid}`
         await writeFile(part, JSON.stringify(Object.fromEntries(fresh)), { mode: 0o600 })
         await rename(part, file)
       } catch {
-        // Without a cache, the next command only takes longer.
+        // A missing cache only slows down the next command.
       }
     },
   }
 }
 
-/** Removes the oldest half when there are too many. */
-async function pruneCache(folder: string): Promise<void> {
-  const names = await readdir(folder)
+/** Removes the oldest half of the cache files when the limit is reached. */
+async function pruneCache(directory: string): Promise<void> {
+  const names = await readdir(directory)
   if (names.length < cachedRootsMax) return
   const aged = await Promise.all(
-    names.map(async (name) => ({ name, at: (await stat(join(folder, name))).mtimeMs })),
+    names.map(async (name) => ({ name, at: (await stat(join(directory, name))).mtimeMs })),
   )
   aged.sort((a, b) => a.at - b.at)
   for (const { name } of aged.slice(0, names.length / 2)) {
-    await rm(join(folder, name), { force: true })
+    await rm(join(directory, name), { force: true })
   }
 }

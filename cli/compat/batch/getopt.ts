@@ -1,6 +1,6 @@
-// Parses options as the batch commands do: those of getopt (`-j ID`, `-jID`, `-nP`, `--jobs=ID`,
-// long ones also by any clear abbreviation), and those with one dash and a word (`-terse`, `-o F`),
-// as Grid Engine and LSF have them.
+// Parses batch command options in two styles: getopt (`-j ID`, `-jID`, `-nP`, `--jobs=ID`, and
+// unambiguous abbreviations of long options), and the single-dash long options of Grid Engine and
+// LSF (`-terse`, `-o F`).
 
 import { CommandFailure } from '../../base/failure.ts'
 
@@ -13,7 +13,7 @@ export interface Parsed {
   readonly given: readonly Given[]
   readonly operands: readonly string[]
   has(name: string): boolean
-  /** The last value. */
+  /** Returns the last value given for the option. */
   value(name: string): string | undefined
   values(name: string): readonly string[]
 }
@@ -22,11 +22,11 @@ export interface GetoptRules {
   readonly command: string
   /** `jobs j =`, `noheader h`, `long l ?`: name, letter or `-`, and whether it takes a value. */
   readonly options: readonly string[]
-  /** All after the first operand is left as it is. */
+  /** Stops option parsing at the first operand. */
   readonly stopAtOperand?: boolean
-  /** Options are one dash and a whole word. */
+  /** Options are single-dash long options. */
   readonly words?: boolean
-  /** With `words`: a value may be joined to its option, `-ualice`. */
+  /** With `words`, a value may be attached to its option, as in `-ualice`. */
   readonly joined?: boolean
 }
 
@@ -36,7 +36,7 @@ interface Spec {
   readonly takes: '=' | '?' | ''
 }
 
-/** The failure for a wrong call, with the exit code of the batch commands. */
+/** Creates a usage error with the exit code that the batch commands use. */
 export function badUsage(command: string, message: string): CommandFailure {
   return new CommandFailure(1, 'usage', `${command}: error: ${message}`)
 }
@@ -51,7 +51,7 @@ export function getopt(args: readonly string[], rules: GetoptRules): Parsed {
   let at = 0
   const valueAfter = (shown: string): string => {
     const value = args[++at]
-    if (value === undefined) throw badUsage(rules.command, `option '${shown}' needs a value`)
+    if (value === undefined) throw badUsage(rules.command, `option '${shown}' requires an argument`)
     return value
   }
   for (; at < args.length; at++) {
@@ -111,13 +111,10 @@ function longOption(specs: readonly Spec[], word: string, rules: GetoptRules): S
 }
 
 function unknown(rules: GetoptRules, shown: string): CommandFailure {
-  return badUsage(
-    rules.command,
-    `option '${shown}' is not known here; ` + "see 'gridnode help compat'",
-  )
+  return badUsage(rules.command, `unsupported option '${shown}'; see 'gridnode help compat'`)
 }
 
-/** Adds the values of variables whose options were not given. */
+/** Uses environment variables as defaults for options that were not given. */
 export function withVariables(
   parsed: Parsed,
   env: Readonly<Record<string, string | undefined>>,

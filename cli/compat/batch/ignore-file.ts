@@ -1,9 +1,9 @@
-// Reads `.gridnodeignore`, which names the paths that are neither sent with a job nor copied back.
-// It follows gitignore(5), including files in subdirectories, with two differences that keep the
-// files of earlier versions working: white space around a line is dropped, and a pattern with
-// brackets also matches the name that has those brackets.
+// Reads `.gridnodeignore`, which lists the paths that are neither sent with a job nor copied back.
+// It follows gitignore(5), including files in subdirectories, with two differences for
+// compatibility with earlier versions: whitespace around a line is trimmed, and a pattern with
+// brackets also matches a name that contains them literally.
 //
-// Invariant: a file with a line that cannot be understood is refused, never partly applied.
+// Invariant: a file with an invalid line is rejected, never partially applied.
 
 import { lstatSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
@@ -17,10 +17,10 @@ import { mistakeIn } from './ignore-lint.ts'
 export const ignoreName = '.gridnodeignore'
 
 /**
- * Whether a path, relative to the root, or a directory above it is ignored. Without `isDirectory`,
- * as for a link, the path is ignored if it would be as a file or as a directory.
+ * Returns whether a path relative to the root, or one of its ancestors, is ignored. Without
+ * `isDirectory`, as for a link, the path is ignored if it matches as a file or as a directory.
  *
- * @throws CommandFailure with the number and the fix of each refused line in a file on the way
+ * @throws CommandFailure with the line number and a fix for each invalid line in an applicable file
  */
 export type Ignores = (path: string, isDirectory?: boolean) => boolean
 
@@ -28,7 +28,7 @@ const fileBytesMax = 256 * 1024
 const mistakesShown = 10
 const lineCharactersShown = 80
 
-/** Each file is read once, when the first path in its directory is checked. */
+/** Creates the matcher. Each ignore file is read once, when its directory is first checked. */
 export function readIgnored(root: string): Ignores {
   const byDirectory = new Map<string, Ignore>()
   const rulesOf = (directory: string): Ignore => {
@@ -66,7 +66,7 @@ function withPatterns(above: Ignore | undefined, patterns: readonly string[]): I
     .add(patterns)
 }
 
-/** A pattern of a subdirectory's file, rewritten to be relative to the root. */
+/** Rewrites a pattern from a subdirectory's ignore file to be relative to the root. */
 function movedBelow(directory: string, pattern: string): string {
   const negation = pattern.startsWith('!') ? '!' : ''
   const body = pattern.slice(negation.length)
@@ -93,13 +93,13 @@ function patternsIn(directory: string): readonly string[] {
   )
 }
 
-/** The content of the file; '' when there is none. */
+/** Returns the content of the file, or '' if it does not exist. */
 function textOf(file: string): string {
   const refused = (why: string): Error => usageFailure(printable(`${file} ${why}`))
   try {
     if (!lstatSync(file, { throwIfNoEntry: false })) return ''
   } catch {
-    // Its parent is not a directory that can be entered, so nothing in there is sent.
+    // The parent is not an accessible directory, so nothing in it is sent.
     return ''
   }
   let bytes: Buffer | undefined
@@ -111,17 +111,17 @@ function textOf(file: string): string {
   }
   if (!bytes) throw refused(`must be a regular file of at most ${formatBytes(fileBytesMax)}`)
   if (bytes.includes(0)) {
-    throw refused('contains NUL bytes, as UTF-16 does; save it as UTF-8')
+    throw refused('contains NUL bytes and may be UTF-16; save it as UTF-8')
   }
   return bytes.toString('utf8')
 }
 
-/** A CR alone ends a line too, except in brackets, where templates for macOS have one. */
+/** Splits lines. A lone CR also ends a line, except before `]`, as in templates for macOS. */
 function linesOf(text: string): readonly string[] {
   return text.split(/\r*\n|\r(?!\])/)
 }
 
-/** Drops white space and byte order marks around a line, except a final escaped space. */
+/** Trims whitespace and byte order marks from a line, but preserves a trailing escaped space. */
 function trimmed(line: string): string {
   const pattern = line.trim()
   const endsInEscape = pattern.replaceAll('\\\\', '').endsWith('\\')

@@ -1,18 +1,18 @@
-// Finds mistakes in a line of `.gridnodeignore`. Git accepts these lines and matches nothing with
-// them. Here that would send files to another site that their owner meant to keep, so they are
-// refused. Each check has an escape for a name that really has such characters.
+// Detects mistakes in a line of `.gridnodeignore`. Git accepts such lines, and they match nothing.
+// Here that would send files to another site that their owner meant to exclude, so the lines are
+// rejected. Each check allows an escape for names that really contain such characters.
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 
 interface Line {
-  /** Without the `!` of a negation. */
+  /** The pattern without a leading `!`. */
   readonly body: string
-  /** `body` with escapes and bracket expressions overwritten by `_`. */
+  /** `body` with escapes and bracket expressions masked by `_`. */
   readonly plain: string
-  /** The directory of the file. */
+  /** The directory that contains the ignore file. */
   readonly directory: string
-  /** A corrected body as a quoted line. */
+  /** Formats a corrected body as a quoted line. */
   readonly fixed: (body: string) => string
 }
 
@@ -23,10 +23,10 @@ const escapeOrBrackets = new RegExp(
   'gs',
 )
 
-/** What is wrong with a trimmed line, and how to fix it. Undefined when nothing is. */
+/** Describes the problem in a trimmed line and its fix. Returns undefined for a valid line. */
 export function mistakeIn(pattern: string, directory: string): string | undefined {
   if (pattern.length > patternCharactersMax) {
-    return `a pattern has at most ${patternCharactersMax} characters`
+    return `the pattern exceeds ${patternCharactersMax} characters`
   }
   const negation = pattern.startsWith('!') ? '!' : ''
   const body = pattern.slice(negation.length)
@@ -62,8 +62,8 @@ function trailingComment({ body, plain, fixed }: Line): string | undefined {
   const at = plain.search(/\s#/)
   if (at >= 0) {
     return (
-      `a comment needs a line of its own; write ${fixed(body.slice(0, at).trimEnd())}, ` +
-      'or \\# for a # in a name'
+      `a comment must be on its own line; write ${fixed(body.slice(0, at).trimEnd())}, or \\# ` +
+      'for a # in a name'
     )
   }
   return body.includes('\t') ? 'the line contains a tab; write one pattern per line' : undefined
@@ -72,7 +72,7 @@ function trailingComment({ body, plain, fixed }: Line): string | undefined {
 function quotes({ body, plain, fixed }: Line): string | undefined {
   if (!/(^|\/)["'`“„‘].*["'`”“’](\/|\*|$)/.test(plain)) return undefined
   return (
-    `quotes would be part of the name, and spaces need none; write ` +
+    'quotes are matched literally, and spaces need no quoting; write ' +
     `${fixed(body.replaceAll(/["'`“„”‘’]/g, ''))}, or a backslash before a quote in a name`
   )
 }
@@ -110,23 +110,22 @@ function backslash({ body, plain, directory, fixed }: Line): string | undefined 
 function brackets({ body, plain }: Line): string | undefined {
   const unknown = new RegExp(String.raw`\[:(?!(?:${classNames}):)\w+:\]`).exec(body)?.[0]
   if (unknown) return `${unknown} is not a character class; use one such as [:digit:] or [:alpha:]`
-  return plain.includes('[')
-    ? 'a [ is not closed; add the ], or write \\[ for a [ in a name'
-    : undefined
+  return plain.includes('[') ? 'unclosed [; add the ], or write \\[ for a [ in a name' : undefined
 }
 
 function badPath({ body, plain, directory, fixed }: Line): string | undefined {
-  if (/^\/*$/.test(body)) return 'the line names no path; write * for all files, or remove it'
+  if (/^\/*$/.test(body)) return 'the line contains no path; write * for all files, or remove it'
   if (/^\s/.test(plain)) return `a space follows the !; write ${fixed(body.trimStart())}`
   const relative = 'patterns are relative to the directory of this file'
   if (/^~\/|\$\{\w+\}|^\$(HOME|PWD|SCRATCH|WORK)\b|(^|\/)\$USER\b/.test(plain)) {
-    return `~ and variables are not expanded, and ${relative}; write the path from there`
+    return `~ and variables are not expanded, and ${relative}; use a relative path`
   }
   if (body.startsWith(`${directory}/`) && !existsSync(join(directory, directory))) {
     return `${relative}; write ${fixed(body.slice(directory.length))}`
   }
   const names = body.replace(/^\//, '').replace(/\/$/, '').split('/')
-  if (names.includes('..')) return `${relative} and cannot contain '..'; write the path from there`
+  if (names.includes('..'))
+    return `${relative} and cannot contain '..'; use a path below that directory`
   if (!names.includes('.') && !names.includes('')) return undefined
   const rest = names.filter((name) => name !== '.' && name !== '').join('/') || '*'
   const [start, end] = [/^\.?\//.test(body) ? '/' : '', body.endsWith('/') ? '/' : '']

@@ -1,11 +1,11 @@
-// Describes the options that a batch command accepts but does not apply, for standard error.
+// Formats warnings about options that a batch command accepts but ignores.
 
 import type { Directives } from '../../../protocol/scripts/directives.ts'
 import { printable } from '../../base/output.ts'
 
 const notesMax = 20
 
-/** Complete lines. `sbatch --quiet` has none. */
+/** Returns newline-terminated lines for standard error; none with `sbatch --quiet`. */
 export function ignoredNotes(directives: Directives): readonly string[] {
   const { switches, dialect } = directives
   const ignored = directives.ignored.filter(({ overridden }) => !overridden)
@@ -18,6 +18,7 @@ export function ignoredNotes(directives: Directives): readonly string[] {
         (option === 'note' ? why : `${option} is ignored: ${why}`),
     )
   const more = ignored.length - notes.length
-  if (more > 0) notes.push(`and ${more} more; 'gridnode explain' lists those of the script`)
+  if (more > 0)
+    notes.push(`and ${more} more; 'gridnode explain' lists the script's ignored options`)
   return notes.map((note) => `gridnode: ${printable(note)}\n`)
 }

@@ -1,5 +1,5 @@
-// Reads ids of jobs: a whole job, one task of an array, or some of its tasks, in the forms of
-// Slurm, PBS, Torque, LSF and Grid Engine.
+// Parses job ids in Slurm, PBS, Torque, LSF and Grid Engine syntax. An id selects an entire job,
+// one array task, or a set of tasks.
 
 import { decimalOf, jobOfDecimal } from '../../../protocol/base/decimal-id.ts'
 import { limits } from '../../../protocol/base/limits.ts'
@@ -7,13 +7,13 @@ import { addRanges, emptyRanges, rangesOf, type Ranges } from '../../../protocol
 
 export interface NamedJob {
   readonly job: string
-  /** Undefined: all of them. */
+  /** The selected tasks; undefined selects all. */
   readonly tasks: Ranges | undefined
 }
 
 /**
- * `12`, `12[]`; with tasks `12_3`, `12_[1-3,7]`, `12[1-9:2]`, `12.3`, `12.1-9:2`. Each may have the
- * server at its end, as in `12.site` or `12[3]@site`.
+ * Matches `12` and `12[]`, or with tasks `12_3`, `12_[1-3,7]`, `12[1-9:2]`, `12.3` and `12.1-9:2`.
+ * Each form may have a server suffix, as in `12.site` or `12[3]@site`.
  */
 const idPattern = new RegExp(
   '^(\\d{1,15})' +
@@ -21,15 +21,15 @@ const idPattern = new RegExp(
     '(?:[.@][A-Za-z]\\S*)?$',
 )
 
-/** The number of digits of the task, behind the id of the array. */
+/** Number of digits of the task number that is appended to the array's id. */
 const taskDigits = 9
 
-/** One plain number for a task of an array. */
+/** Returns a purely numeric id for an array task. */
 export function plainTaskId(id: string, task: number): string {
   return `${id}${String(task).padStart(taskDigits, '0')}`
 }
 
-/** Undefined for anything but an id. */
+/** Parses a job id. Returns undefined if it is invalid. */
 export function readId(text: string): NamedJob | undefined {
   if (/^\d{16,24}$/.test(text)) {
     const job = jobOfDecimal(text.slice(0, -taskDigits))
@@ -45,7 +45,7 @@ export function readId(text: string): NamedJob | undefined {
   return tasks && { job, tasks }
 }
 
-/** `3`, `1-3,7`, `1-9:2`, and `4-9%2` as squeue prints it. Undefined for anything else. */
+/** Parses a task list: `3`, `1-3,7`, `1-9:2`, or squeue's `4-9%2`. Returns undefined if invalid. */
 export function readTasks(list: string): Ranges | undefined {
   let tasks = emptyRanges
   for (const part of list.replace(/%\d+$/, '').split(',')) {
@@ -66,13 +66,13 @@ export function readTasks(list: string): Ranges | undefined {
   return tasks
 }
 
-/** Splits `1,2` and `3_[4,5] 6` into ids, each once. A comma in brackets belongs to the id. */
+/** Splits `1,2` and `3_[4,5] 6` into unique ids. A comma in brackets is part of the id. */
 export function splitIds(texts: readonly string[]): string[] {
   const words = texts.flatMap((text) => text.match(/(?:\[[^\]]*\]|[^\s,])+/g) ?? [])
   return [...new Set(words)]
 }
 
-/** An id with a list of tasks, which was given in an option of its own: `-t 1-3,7`. */
+/** Combines an id with a task list from a separate option, such as `-t 1-3,7`. */
 export function withTasks(id: string, list: string | undefined): string {
   const named = list === undefined ? undefined : readId(id)
   return named ? `${decimalOf(named.job)}[${list}]` : id

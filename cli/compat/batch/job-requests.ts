@@ -1,4 +1,4 @@
-// Sends requests about submitted jobs for the batch commands, signed by the job's owner.
+// Sends job control requests for the batch commands, signed by the job's owner.
 
 import { constants } from 'node:os'
 import { formatRanges } from '../../../protocol/base/ranges.ts'
@@ -40,21 +40,21 @@ export async function askJob(
 export interface Asks {
   readonly verb: JobRequest['verb']
   readonly wish?: Constraint
-  /** The message for an id that no job has, and the exit code for it. */
+  /** Formats the message for an unknown job id. `unknownCode` is the exit code in that case. */
   unknown(text: string): string
   readonly unknownCode: number
-  /** A line for each job that was changed; nothing when left out. */
+  /** Formats the line to print for each changed job. If omitted, nothing is printed. */
   done?(text: string): string
   readonly quiet?: boolean
-  /** The name that stands before the node's messages. */
+  /** The command name, used as a prefix for the daemon's error messages. */
   readonly command: string
 }
 
-/** Sends a request for each id. If one is refused, the others are still sent. */
+/** Sends a request for each id, and continues if one is rejected. Returns the exit code. */
 export async function askEach(
   context: Context,
   ids: readonly string[],
-  asks: Asks,
+  request: Asks,
 ): Promise<number> {
   const { out, err } = context.terminal
   let worst = 0
@@ -62,14 +62,16 @@ export async function askEach(
     const named = readId(text)
     try {
       if (!named) throw new CommandFailure(1, 'not_found', '')
-      await askJob(context, named, asks.verb, asks.wish)
-      if (asks.done) await out.write(`${asks.done(text)}\n`)
+      await askJob(context, named, request.verb, request.wish)
+      if (request.done) await out.write(`${request.done(text)}\n`)
     } catch (error) {
       if (!(error instanceof CommandFailure) || error.code === 'unreachable') throw error
       const isUnknown = error.code === 'not_found'
-      const words = isUnknown ? asks.unknown(text) : `${asks.command}: ${text}: ${error.message}`
-      if (!asks.quiet) await err.write(`${words}\n`)
-      worst = Math.max(worst, isUnknown ? asks.unknownCode : 1)
+      const message = isUnknown
+        ? request.unknown(text)
+        : `${request.command}: ${text}: ${error.message}`
+      if (!request.quiet) await err.write(`${message}\n`)
+      worst = Math.max(worst, isUnknown ? request.unknownCode : 1)
     }
   }
   return worst
@@ -78,14 +80,17 @@ export async function askEach(
 export function signalOf(command: string, name: string): NonNullable<Constraint['signal']> {
   const found = signalNames.find((one) => one === name || String(signalNumber(one)) === name)
   if (found) return found
-  throw badUsage(command, `signal ${name} cannot be sent; ${signalNames.join(', ')} can`)
+  throw badUsage(
+    command,
+    `unsupported signal ${name}; supported signals: ${signalNames.join(', ')}`,
+  )
 }
 
 function signalNumber(name: string): number | undefined {
   return constants.signals[`SIG${name}` as keyof typeof constants.signals]
 }
 
-/** The options that can be changed later. Any others are refused by name. */
+/** Converts options to a change of a submitted job. Rejects options that cannot be changed. */
 export function changeOf(command: string, options: JobOptions, nowEpochMs: number): JobChange {
   const {
     name,
@@ -103,8 +108,8 @@ export function changeOf(command: string, options: JobOptions, nowEpochMs: numbe
   if (others.length > 0) {
     throw badUsage(
       command,
-      `${others.join(', ')}: of a job that was handed in only its name, ` +
-        'priority, walltime, begin, deadline, queue and hold can be changed',
+      `cannot change ${others.join(', ')}: only name, priority, walltime, begin, deadline, ` +
+        'queue and hold can be changed after submission',
     )
   }
   const beginMs = beginEpochMs(begin, nowEpochMs)

@@ -1,9 +1,9 @@
-// Includes files that a program writes just after it has submitted a job. The directory is listed
-// again a moment later, and the job begins with the files of that moment. So a program may use the
-// job's id in the name of an input, as on a shared disk.
+// Includes files that a program writes just after it submits a job. The directory is rescanned
+// shortly after submission, and the job starts with the files found then. A program can therefore
+// use the job id in the name of an input file, as on a shared file system.
 //
-// Invariant: if the directory is not listed again, the job still begins, a little later, with the
-// files that it had first.
+// Invariant: if the rescan does not happen, the job still starts, slightly later, with its original
+// files.
 
 import type { Context } from '../../base/command.ts'
 import { CommandFailure } from '../../base/failure.ts'
@@ -14,14 +14,14 @@ import { uploadSnapshot } from '../../submit/upload.ts'
 import type { LateLook, Records } from './records.ts'
 import { digestOf, listShare, shareAt, type Listing, type Share } from './share.ts'
 
-/** How long a program has to write the files of its job. */
+/** Time that a program has after submission to write the job's files. */
 export const lookAfterMs = 1_000
-/** When a job begins if its directory is not listed again. */
+/** Delay after which a job starts if its directory is not rescanned. */
 export const beginAfterMs = 10_000
-const asksAtOnce = 8
+const concurrentRequests = 8
 const noLine = { show: () => undefined, print: () => undefined, clear: () => undefined }
 
-/** A directory in a record: the content and mode of each file. */
+/** Converts a listing to its stored form, with the digest, mode and time of each file. */
 export function listingOf({ manifest }: Pick<Listing, 'manifest'>) {
   return {
     files: manifest.files.map(
@@ -33,52 +33,51 @@ export function listingOf({ manifest }: Pick<Listing, 'manifest'>) {
   }
 }
 
-/**
- * Lists the directories of jobs again when their time has come. Returns the number of jobs that are
- * left.
- */
+/** Rescans the job directories that are due. Returns the number of jobs that are not yet due. */
 export async function listAgain(context: Context, records: Records): Promise<number> {
-  const looks = records.looks(context.directory)
-  const due = looks.filter(({ epochMs }) => context.terminal.nowEpochMs() >= epochMs + lookAfterMs)
-  // Jobs of one directory get the same listing.
+  const rescans = records.looks(context.directory)
+  const due = rescans.filter(
+    ({ epochMs }) => context.terminal.nowEpochMs() >= epochMs + lookAfterMs,
+  )
+  // Jobs from the same directory share one scan.
   const groups = Map.groupBy(due, ({ root, parts }) => JSON.stringify([root, parts]))
   for (const group of groups.values()) {
-    await lookAt(context, records, group)
+    await rescanDirectory(context, records, group)
   }
-  return looks.length - due.length
+  return rescans.length - due.length
 }
 
-async function lookAt(
+async function rescanDirectory(
   context: Context,
   records: Records,
-  looks: readonly LateLook[],
+  rescans: readonly LateLook[],
 ): Promise<void> {
-  const { root, parts } = looks[0]!
+  const { root, parts } = rescans[0]!
   const share: Share = { ...shareAt(root), ...(parts && { parts }) }
-  const isYoung = (epochMs: number): boolean =>
+  const isRecent = (epochMs: number): boolean =>
     context.terminal.nowEpochMs() < epochMs + beginAfterMs / 2
   let now: { readonly tree: string; readonly bytes: number; readonly listing: Listing } | undefined
   try {
     const listing = await listShare(share, context.terminal)
     const snapshot = packSnapshot(listing.manifest, listing.chunks)
-    if (looks.some(({ tree }) => tree !== snapshot.treeHash)) {
+    if (rescans.some(({ tree }) => tree !== snapshot.treeHash)) {
       await uploadSnapshot(snapshot, context.client(), noLine)
     }
     now = { tree: snapshot.treeHash, bytes: snapshot.sizeBytes, listing }
   } catch (error) {
     const isChanging = error instanceof CommandFailure && error.code === 'inputs_changed'
-    // Files that are being written are listed in the next round.
-    if (isChanging && looks.some(({ epochMs }) => isYoung(epochMs))) return
+    // Files are still being written; retry in the next round.
+    if (isChanging && rescans.some(({ epochMs }) => isRecent(epochMs))) return
   }
-  const left = [...looks]
+  const left = [...rescans]
   await Promise.all(
-    Array.from({ length: asksAtOnce }, async () => {
-      for (let look = left.shift(); look; look = left.shift()) await begin(look)
+    Array.from({ length: concurrentRequests }, async () => {
+      for (let rescan = left.shift(); rescan; rescan = left.shift()) await begin(rescan)
     }),
   )
 
   async function begin({ job, tree, epochMs, beginEpochMs }: LateLook): Promise<void> {
-    const isOther = now !== undefined && now.tree !== '' && now.tree !== tree
+    const hasChanged = now !== undefined && now.tree !== '' && now.tree !== tree
     try {
       await askVerb(
         context,
@@ -89,16 +88,16 @@ async function lookAt(
           isOperator: false,
           change: {
             begin_ms: beginEpochMs,
-            ...(isOther && { inputs: now!.tree, inputs_bytes: now!.bytes }),
+            ...(hasChanged && { inputs: now!.tree, inputs_bytes: now!.bytes }),
           },
         },
       )
       const record = records.get(job)
-      if (isOther && record && !record.whole) records.put(record, listingOf(now!.listing))
+      if (hasChanged && record && !record.whole) records.put(record, listingOf(now!.listing))
     } catch (error) {
       if (!(error instanceof CommandFailure)) throw error
-      if (error.code === 'unreachable' && isYoung(epochMs)) return
-      // It was cancelled, or has begun with the files that it had first.
+      if (error.code === 'unreachable' && isRecent(epochMs)) return
+      // The job was cancelled, or has already started with its original files.
     }
     records.looked(job)
   }

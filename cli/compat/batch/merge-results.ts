@@ -1,9 +1,9 @@
-// Merges the changes that one task made in its copy of the directory into the directory here. Three
-// states are compared by content: as the task got it, as the task left it, and as it is now.
+// Merges the changes that a task made in its copy of the directory into the local directory. This
+// is a three-way comparison by content: as sent to the task, as the task left it, and as it is now.
 //
-// Invariants: a file that has changed here in the meantime is not overwritten: the task's file is
-// put beside it. A file appears complete or not at all. Nothing is written outside of the
-// directory, not even through a link of the user. Everything that is not copied is reported.
+// Invariants: a locally modified file is not overwritten; the task's version is stored next to it
+// as a conflict copy. Files are written atomically. Nothing is written outside the directory, not
+// even through the user's own links. Every file that is not copied is reported.
 
 import { lstat, mkdir, readlink, rm, rmdir, symlink, utimes } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
@@ -29,11 +29,11 @@ export interface Merge {
   readonly share: Share
   readonly job: string
   readonly task: number
-  /** The directory as the task got it. */
+  /** The directory listing that was sent to the task. */
   readonly sent: TreeListing
-  /** Files with as many versions as this job may add, and links that were reported. */
+  /** Files that have reached this job's limit on conflict copies, and links already reported. */
   readonly crowded: Set<string>
-  /** Messages for the user: about files that are not copied, and about conflicts. */
+  /** Messages for the user about files that were not copied; `conflicts` lists the conflicts. */
   readonly notes: string[]
   readonly conflicts: string[]
 }
@@ -42,7 +42,7 @@ type ResultFile = ResultTree['files'][number]
 
 const pathsNamedMax = 5
 
-/** @param tree without the standard streams */
+/** @param tree the task's results, excluding the standard streams */
 export async function mergeResults(merge: Merge, tree: ResultTree): Promise<void> {
   const { share, job, notes } = merge
   const sent = new Map(
@@ -65,7 +65,7 @@ export async function mergeResults(merge: Merge, tree: ResultTree): Promise<void
       if (into !== undefined && file.modifiedEpochUs === undefined) untimed.push(into)
     }
   }
-  // A released host sends no times. With equal times no file is older than its source.
+  // Older hosts send no file times. Equal times ensure that no file is older than its source.
   const now = new Date(merge.context.terminal.nowEpochMs())
   for (const path of untimed) await utimes(path, now, now)
   if (ignored.length > 0) {
@@ -73,36 +73,39 @@ export async function mergeResults(merge: Merge, tree: ResultTree): Promise<void
     notes.push(
       `not copied back because of ${ignoreName}: ` +
         `${ignored.slice(0, pathsNamedMax).join(', ')}${more > 0 ? ` and ${more} more` : ''}; ` +
-        `'gridnode fetch ${job}' gets them`,
+        `download them with 'gridnode fetch ${job}'`,
     )
   }
   const left = withDirectoriesAbove([...tree.files.map(({ path }) => path), ...tree.directories])
-  await removeGone(merge, left)
+  await removeDeleted(merge, left)
   await mergeDirectories(merge, tree, left)
 }
 
-/** Sorts hidden files last: some of them tell other programs that a task is done. */
+/** Sorts hidden files last, because some of them signal task completion to other programs. */
 function markersLast(a: { readonly path: string }, b: { readonly path: string }): number {
   const isHidden = ({ path }: { readonly path: string }): number => Number(/(^|\/)\./.test(path))
   return isHidden(a) - isHidden(b)
 }
 
-/** No task may change these. Otherwise a site could make the next job send it ignored files. */
+/**
+ * Returns whether tasks are forbidden to change the path. Otherwise a host could cause the next job
+ * to send it ignored files.
+ */
 function isProtected(share: Share, path: string): boolean {
   return basename(path) === ignoreName || share.ignores(path, false)
 }
 
-/** The task has changed only the time of the file, as make(1) does with a stamp file. */
+/** Updates the time of a file that the task only touched, as make(1) does with a stamp file. */
 async function touch({ share }: Merge, file: ResultFile): Promise<void> {
   const { modifiedEpochUs: time } = file
-  const target = time === undefined ? undefined : await placeFor(share.root, file.path)
+  const target = time === undefined ? undefined : await safePath(share.root, file.path)
   const status = target === undefined ? undefined : await lstat(target).catch(() => undefined)
   if (!target || !status?.isFile() || status.mtimeMs * 1_000 >= time!) return
   if ((await digestNow(target)) === file.digest)
     await utimes(target, utimeOf(time!), utimeOf(time!))
 }
 
-/** Returns the path that was written. */
+/** Copies back one file. Returns the path that was written, if any. */
 async function mergeFile(
   merge: Merge,
   file: ResultFile,
@@ -115,41 +118,42 @@ async function mergeFile(
     notes,
     conflicts,
   } = merge
-  const direct = await placeFor(root, file.path)
-  const target = direct ?? (await placeBesideLink(merge, file.path))
+  const direct = await safePath(root, file.path)
+  const target = direct ?? (await pathBesideLink(merge, file.path))
   const expected = direct === undefined ? undefined : sentDigest
   const now = target && (await digestNow(target))
   if (now === file.digest && expected !== file.digest) {
     await touch(merge, file)
     return undefined
   }
-  if (target !== undefined && now === expected && !(await isOther(target, now))) {
+  if (target !== undefined && now === expected && !(await isNonFile(target, now))) {
     return fetchInto(merge, file, target)
   }
   if (crowded.has(file.path)) return undefined
-  const into = await besidePath(merge, file)
+  const into = await conflictCopyPath(merge, file)
   const path = join(root, file.path)
   if (into === undefined) {
     crowded.add(file.path)
     notes.push(
-      `more tasks changed ${path} than there are versions beside it; ` +
-        `'gridnode fetch ${job}' has those of all`,
+      `too many tasks changed ${path} to keep a copy for each; download all versions with ` +
+        `'gridnode fetch ${job}'`,
     )
     return undefined
   }
   conflicts.push(
     target === undefined
-      ? `${path} cannot be written, because a file is in its path; the job's is ${into}`
-      : `${path} was changed here while the job changed it too; the job's is ${into}`,
+      ? `cannot write ${path}: a path component is not a directory; the job's version is in ` +
+          `${into}`
+      : `${path} was changed both locally and by the job; the job's version is in ${into}`,
   )
   return fetchInto(merge, file, into)
 }
 
 /**
- * Creates and removes links as the task did. A new link must point to a result of the same task,
- * so that a host cannot make the user's programs read or write other files.
+ * Creates and removes links as the task did. A new link must point to a result of the same task, so
+ * that a host cannot redirect the user's programs to other files.
  *
- * @returns the links that are in place, whose copies in the tree are not needed
+ * @returns the links that now exist; their copies in the tree are not needed
  */
 async function mergeLinks(merge: Merge, tree: ResultTree): Promise<ReadonlySet<string>> {
   const { share, notes } = merge
@@ -164,55 +168,55 @@ async function mergeLinks(merge: Merge, tree: ResultTree): Promise<ReadonlySet<s
     ...sent.keys(),
   ])
   for (const [path, target] of sent) {
-    const place = left.has(path) ? undefined : await placeFor(share.root, path)
-    if (place && (await readlink(place).catch(() => '')) === target) await rm(place)
+    const location = left.has(path) ? undefined : await safePath(share.root, path)
+    if (location && (await readlink(location).catch(() => '')) === target) await rm(location)
   }
   for (const link of tree.links) {
     const { path, target } = link
     if (isBelowLink(path, left)) continue
-    const place = await placeFor(share.root, path)
-    if (sent.get(path) === target || (await readlink(place ?? '').catch(() => '')) === target) {
+    const location = await safePath(share.root, path)
+    if (sent.get(path) === target || (await readlink(location ?? '').catch(() => '')) === target) {
       placed.add(path)
       continue
     }
     const to = linkDestination(link)
-    // The host has reported a link that leaves the directory.
+    // Skip a link that points outside the directory; the host has already reported it.
     if (to === undefined || isProtected(share, path)) continue
-    const status = place === undefined ? undefined : await lstat(place).catch(() => undefined)
-    const isFree = place !== undefined && (!status || (status.isSymbolicLink() && sent.has(path)))
+    const status = location === undefined ? undefined : await lstat(location).catch(() => undefined)
+    const isFree =
+      location !== undefined && (!status || (status.isSymbolicLink() && sent.has(path)))
     const isUnsent = !known.has(to) && (await lstat(join(share.root, to)).catch(() => undefined))
     const isResult =
       to === '' || ((results.has(to) || left.has(to)) && !isUnsent && !share.ignores(to))
     if (isFree && isResult) {
-      await mkdir(dirname(place), { recursive: true })
-      await rm(place, { force: true })
-      await symlink(target, place)
+      await mkdir(dirname(location), { recursive: true })
+      await rm(location, { force: true })
+      await symlink(target, location)
       known.add(path)
       placed.add(path)
     } else if (!results.has(path)) {
       notes.push(
-        `the symbolic link ${path} -> ${target} was not created: ${
-          isFree ? 'it points to something that is not among the results' : 'its name is taken'
-        }`,
+        `the symbolic link ${path} -> ${target} was not created: ` +
+          `${isFree ? 'its target is not among the results' : 'the path already exists'}`,
       )
     }
   }
   return placed
 }
 
-/** Removes the files that the task has deleted, unless they were changed here. */
-async function removeGone({ share, sent }: Merge, left: ReadonlySet<string>): Promise<void> {
+/** Removes the files that the task deleted, unless they were modified locally. */
+async function removeDeleted({ share, sent }: Merge, left: ReadonlySet<string>): Promise<void> {
   for (const [path, digest] of sent.files) {
     if (left.has(path) || path === 'stdout' || path === 'stderr') continue
     if (isProtected(share, path)) continue
-    const target = await placeFor(share.root, path)
+    const target = await safePath(share.root, path)
     if (target === undefined || (await digestNow(target)) !== digest) continue
     await rm(target, { force: true })
     await removeEmpty(share.root, dirname(path), left)
   }
 }
 
-/** Removes directories that the task has emptied, too. */
+/** Removes the parent directories that are now empty and that the task also removed. */
 async function removeEmpty(
   root: string,
   directory: string,
@@ -234,17 +238,17 @@ async function mergeDirectories(
 ): Promise<void> {
   const before = new Set(sent.directories)
   for (const path of tree.directories) {
-    const place = before.has(path) ? undefined : await placeFor(root, path)
-    if (place !== undefined) await mkdir(place, { recursive: true }).catch(() => undefined)
+    const location = before.has(path) ? undefined : await safePath(root, path)
+    if (location !== undefined) await mkdir(location, { recursive: true }).catch(() => undefined)
   }
   for (const path of before) {
-    const place = left.has(path) ? undefined : await placeFor(root, path)
-    if (place !== undefined) await rmdir(place).catch(() => undefined)
+    const location = left.has(path) ? undefined : await safePath(root, path)
+    if (location !== undefined) await rmdir(location).catch(() => undefined)
   }
 }
 
-/** The path below the root. Undefined when a link or a file is on the way. */
-async function placeFor(root: string, path: string): Promise<string | undefined> {
+/** Resolves a path below the root. Returns undefined if a parent component is a link or a file. */
+async function safePath(root: string, path: string): Promise<string | undefined> {
   let at = root
   for (const name of path.split('/').slice(0, -1)) {
     at = join(at, name)
@@ -255,10 +259,10 @@ async function placeFor(root: string, path: string): Promise<string | undefined>
 }
 
 /**
- * The place for a file below a link such as `results -> /scratch/ada/run`: a directory beside the
- * link. A host that could write through the link could replace any file there.
+ * Redirects a file below a link such as `results -> /scratch/ada/run` to a directory next to the
+ * link. A host that could write through the link could replace any file at its destination.
  */
-async function placeBesideLink(
+async function pathBesideLink(
   { share: { root }, job, crowded, notes }: Merge,
   path: string,
 ): Promise<string | undefined> {
@@ -269,35 +273,38 @@ async function placeBesideLink(
     const beside = besideNames(link, job)[0]!
     if (!crowded.has(`${link}/`)) {
       notes.push(
-        `results are not written through the symbolic link ${join(root, link)}; the ` +
-          `job's files for it are in ${join(root, beside)}/`,
+        `results are not written through the symbolic link ${join(root, link)}; they are ` +
+          `stored in ${join(root, beside)}/ instead`,
       )
     }
     crowded.add(`${link}/`)
-    return placeFor(root, [beside, ...names.slice(count)].join('/'))
+    return safePath(root, [beside, ...names.slice(count)].join('/'))
   }
   return undefined
 }
 
-/** Whether a directory, or anything else but a file, is there. */
-async function isOther(target: string, digest: string | undefined): Promise<boolean> {
+/** Returns whether the path exists but is not a regular file. */
+async function isNonFile(target: string, digest: string | undefined): Promise<boolean> {
   if (digest !== undefined) return false
   return (await lstat(target).catch(() => undefined)) !== undefined
 }
 
 /**
- * A free name beside the file, or one that has this very content. Undefined when other tasks have
- * taken all names.
+ * Returns a path for a conflict copy that is unused or already has the same content. Returns
+ * undefined if other tasks have used all candidate names.
  */
-async function besidePath(merge: Merge, { path, digest }: ResultFile): Promise<string | undefined> {
+async function conflictCopyPath(
+  merge: Merge,
+  { path, digest }: ResultFile,
+): Promise<string | undefined> {
   const { root } = merge.share
   for (const name of besideNames(path, merge.job)) {
-    const place =
-      (await placeFor(root, name)) ??
-      (await placeBesideLink(merge, name)) ??
+    const location =
+      (await safePath(root, name)) ??
+      (await pathBesideLink(merge, name)) ??
       join(root, name.replaceAll('/', '_'))
-    const now = await digestNow(place)
-    if (now === digest || (now === undefined && !(await isOther(place, now)))) return place
+    const now = await digestNow(location)
+    if (now === digest || (now === undefined && !(await isNonFile(location, now)))) return location
   }
   return undefined
 }
@@ -316,7 +323,10 @@ async function fetchInto(
       size += piece.length
     }
     if (size !== file.sizeBytes) {
-      throw failure('cut_short', `${file.path} came with ${size} of ${file.sizeBytes} bytes`)
+      throw failure(
+        'cut_short',
+        `incomplete download of ${file.path}: received ${size} of ${file.sizeBytes} bytes`,
+      )
     }
     const { modifiedEpochUs: time } = file
     if (time !== undefined) await handle.utimes(utimeOf(time), utimeOf(time))

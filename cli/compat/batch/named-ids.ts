@@ -1,4 +1,4 @@
-// Finds jobs for commands that take names of jobs as well as ids.
+// Resolves job names for commands that accept names as well as ids.
 
 import { decimalOf } from '../../../protocol/base/decimal-id.ts'
 import type { Context } from '../../base/command.ts'
@@ -6,8 +6,8 @@ import { ownJobs } from '../../submit/start-conditions.ts'
 import { readId } from './job-ids.ts'
 
 /**
- * The ids of this user's jobs with a name, which may contain * and ?. A name that no job has is
- * returned itself.
+ * Replaces each name, which may contain * and ?, with the ids of the user's matching jobs. Ids and
+ * names without a match are returned unchanged.
  */
 export async function namedIds(
   context: Context,

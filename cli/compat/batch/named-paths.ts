@@ -1,19 +1,19 @@
-// Finds files outside of a job's directory that its script names: a step of a workflow links its
-// inputs from the directories of other steps. They are sent, too, and the task sees them under the
-// same paths.
+// Finds files outside a job's directory that its script references, as when a workflow step links
+// its inputs from the directories of other steps. These files are sent too, and the task sees them
+// under the same paths.
 //
-// Invariants: only files below a directory of the user that is not a home directory are sent.
-// Installed software is not, and neither is a directory with software in it, because the task would
-// see only the job's files there.
+// Invariants: a file is sent only if it is below a directory that the user owns, other than the
+// home directory. Installed software is never sent. Neither is a directory that contains software,
+// because the task would see only the job's files there.
 
 import type { Stats } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { isInside, isSoftware, statusOf } from '../../submit/path-warnings.ts'
 
 export interface NamedPaths {
-  /** The nearest directory that contains all of them and the job's own. */
+  /** The nearest common ancestor of these paths and the job's directory. */
   readonly root: string
-  /** Absolute. */
+  /** Absolute paths. */
   readonly paths: readonly string[]
 }
 
@@ -21,13 +21,15 @@ const pathsMax = 10_000
 const pathWord = /(?<![\w./$}-])(?:\.{1,2}\/|\/)[^\s'"`;|&<>()$*?\\{}=:,#]+/g
 
 /**
- * @param from the job's directory, to which relative paths belong
- * @param isTooMuch whether a directory is more than one job may take
+ * Finds the paths outside the job's directory that the script references.
+ *
+ * @param from the job's directory, against which relative paths are resolved
+ * @param isTooBroad whether a directory is too broad to be sent with a job
  */
 export function pathsNamed(
   script: string,
   from: string,
-  isTooMuch: (directory: string) => boolean,
+  isTooBroad: (directory: string) => boolean,
 ): NamedPaths {
   const words = new Set((script.match(pathWord) ?? []).slice(0, pathsMax))
   const found = [...words]
@@ -38,13 +40,13 @@ export function pathsNamed(
       return { path, status, above: commonOf(from, path) }
     })
   const software = found.filter(({ path, above }) => isSoftware(path, above))
-  const isFit = (above: string): boolean =>
-    isOwn(above) && !isTooMuch(above) && !software.some(({ path }) => isInside(path, above))
-  const taken = found.filter((one) => isFit(one.above) && isMine(one.status))
+  const isEligible = (above: string): boolean =>
+    isOwn(above) && !isTooBroad(above) && !software.some(({ path }) => isInside(path, above))
+  const selected = found.filter((one) => isEligible(one.above) && isMine(one.status))
   return {
-    // All of them are above the job's directory, so the shortest one contains the others.
-    root: taken.reduce((root, { above }) => (above.length < root.length ? above : root), from),
-    paths: [...new Set(taken.map(({ path }) => path))],
+    // All candidates are ancestors of the job's directory, so the shortest contains the others.
+    root: selected.reduce((root, { above }) => (above.length < root.length ? above : root), from),
+    paths: [...new Set(selected.map(({ path }) => path))],
   }
 }
 

@@ -1,10 +1,11 @@
-// Stores the batch jobs of one user: the directory as it was sent, where the output goes, and which
-// tasks' files are back. The records are in the user's own state directory. So files are copied
-// back with the user's rights, whichever account runs the node.
+// Stores a record for each of the user's batch jobs: the directory listing that was sent, the
+// output paths, and the tasks that have been copied back. Records are in the user's state
+// directory, so files are copied back with the user's permissions, regardless of which account runs
+// the daemon.
 //
-// Invariants: a record is stored before its job is submitted. The listing is removed when all files
-// are back. The oldest records are removed when there are too many. Only one process at a time
-// copies into a directory.
+// Invariants: a record is stored before its job is submitted. The listing is removed once all files
+// are copied back. The oldest records are pruned at the limit. Only one process at a time copies
+// into a directory.
 
 import {
   appendFileSync,
@@ -29,16 +30,18 @@ export type Dialect = 'slurm' | 'pbs' | 'torque' | 'lsf' | 'grid_engine'
 
 export interface JobRecord {
   readonly job: string
-  /** The data directory of the job's node. */
+  /** The data directory of the daemon to which the job was submitted. */
   readonly node: string
   readonly dialect: Dialect
   readonly name: string
-  /** Both are absolute paths, and the second is inside the first. */
+  /**
+   * Absolute path of the directory that is sent. `directory` is also absolute, and is inside it.
+   */
   readonly root: string
   readonly directory: string
   readonly submittedEpochMs: number
   readonly command: string
-  /** Patterns in the scheduler's own form; '' for none. */
+  /** File name patterns in the scheduler's syntax; '' for none. */
   readonly streams: {
     readonly out: string
     readonly error: string
@@ -46,78 +49,88 @@ export interface JobRecord {
     /** The files that are appended to instead of replaced. */
     readonly append?: { readonly out: boolean; readonly error: boolean }
   }
-  /** The jobs that it waited for. Their files are copied back first. */
+  /** The job's dependencies. Their files are copied back first. */
   readonly after?: readonly string[]
-  readonly brought: readonly number[]
-  /** All files are back, or no more will come. */
+  /** The tasks that have been copied back. */ readonly brought: readonly number[]
+  /** The copy-back is complete: all files have arrived, or no more will. */
   readonly whole: boolean
 }
 
-/** A job whose directory is listed again before it begins. */
+/** A pending rescan of a job's directory before the job starts. */
 export interface LateLook {
   readonly job: string
   readonly node: string
   readonly root: string
   readonly parts?: readonly string[]
-  /** The tree that was sent with it. */
+  /** Hash of the input tree that was sent at submission. */
   readonly tree: string
-  /** When it was submitted. */
+  /** Submission time. */
   readonly epochMs: number
-  /** When it may begin by its owner's wish; 0: at once. */
+  /** Earliest start time requested by the owner; 0 for immediately. */
   readonly beginEpochMs: number
 }
 
 export interface Records {
-  /** For append-output.ts. A folder in it that is named for a job is removed with the record. */
+  /** State of append-output.ts. A job's subdirectory is removed together with its record. */
   readonly appendFolder: string
   get(job: string): JobRecord | undefined
-  /** The first record of a job comes with its listing. */
+  /** Stores a record. The first call for a job must include its listing. */
   put(record: JobRecord, listing?: TreeListing): void
-  /** The directory as it was sent. */
+  /** Returns the directory listing that was sent with the job. */
   listing(job: string): TreeListing
   remove(job: string): void
-  lookLater(look: LateLook): void
+  lookLater(rescan: LateLook): void
   looks(node: string): readonly LateLook[]
   isLate(job: string): boolean
   looked(job: string): void
   /** Stores messages about a job's results until a command prints them. */
   addNotes(job: string, text: string): void
-  /** Returns and removes the messages about these jobs, or about all. */
+  /** Returns and removes the messages for the given jobs, or for all jobs. */
   takeNotes(jobs?: readonly string[]): string
-  /** The jobs that are not complete. */
+  /** Returns the jobs whose copy-back is not complete. */
   open(): JobRecord[]
-  /** Undefined when another process holds the lock for long. */
+  /** Locks a directory. Returns the release function, or undefined after a timeout. */
   lock(root: string): Promise<(() => void) | undefined>
-  /** The lock of the background process for a node. Undefined when there is one. */
+  /** Acquires the helper's lock for a daemon. Returns undefined if a helper is already running. */
   helperLock(node: string): Promise<(() => void) | undefined>
   helperRuns(node: string): boolean
 }
 
-/** The result in which a DRMAA job records how its command ended. It is not copied back. */
+/** The result file in which a DRMAA job records how its command ended. It is not copied back. */
 export const endRecordName = '.gridnode-drmaa-end'
 
 const recordsMax = 20_000
 const lockWaitMs = 20_000
-const lockLookMs = 40
+const lockPollMs = 40
 const emptyMsMax = 60_000
-/** For one job. The error files of its tasks have the rest. */
+/** Limit per job. Further notes appear only in the error files of its tasks. */
 const notesBytesMax = 16 * 1024
 
 export function openRecords(terminal: Terminal): Records {
-  const folder = stateFolder(terminal)
-  const [openFolder, wholeFolder, sentFolder, lateFolder] = ['open', 'whole', 'sent', 'late'].map(
-    (name) => join(folder, name),
-  ) as [string, string, string, string]
-  const notesFolder = join(folder, 'notes')
-  const appendFolder = join(folder, 'append')
-  for (const one of [openFolder, wholeFolder, sentFolder, lateFolder, notesFolder, appendFolder]) {
+  const directory = stateDirectory(terminal)
+  const [openDirectory, completeDirectory, sentDirectory, rescanDirectory] = [
+    'open',
+    'whole',
+    'sent',
+    'late',
+  ].map((name) => join(directory, name)) as [string, string, string, string]
+  const notesDirectory = join(directory, 'notes')
+  const appendDirectory = join(directory, 'append')
+  for (const one of [
+    openDirectory,
+    completeDirectory,
+    sentDirectory,
+    rescanDirectory,
+    notesDirectory,
+    appendDirectory,
+  ]) {
     mkdirSync(one, { recursive: true, mode: 0o700 })
   }
   const read = <Kind = JobRecord>(path: string): Kind | undefined => {
     try {
       return JSON.parse(readFileSync(path, 'utf8')) as Kind
     } catch (error) {
-      // A damaged record must not keep the others from being read.
+      // A corrupt record must not prevent reading the others.
       const isNone =
         error instanceof SyntaxError || (error as NodeJS.ErrnoException).code === 'ENOENT'
       if (isNone) return undefined
@@ -125,56 +138,56 @@ export function openRecords(terminal: Terminal): Records {
     }
   }
   const write = (path: string, content: string | Buffer): void => {
-    const part = join(folder, `part-${process.pid}`)
+    const part = join(directory, `part-${process.pid}`)
     writeFileSync(part, content, { mode: 0o600 })
     renameSync(part, path)
   }
   const lockFile = (kind: string, path: string): string =>
-    join(folder, `${kind}-${sha256Hex(path).slice(0, 16)}`)
+    join(directory, `${kind}-${sha256Hex(path).slice(0, 16)}`)
   const remove = (job: string): void => {
-    rmSync(join(openFolder, job), { force: true })
-    rmSync(join(sentFolder, job), { force: true })
-    rmSync(join(lateFolder, job), { force: true })
-    rmSync(join(appendFolder, job), { force: true, recursive: true })
+    rmSync(join(openDirectory, job), { force: true })
+    rmSync(join(sentDirectory, job), { force: true })
+    rmSync(join(rescanDirectory, job), { force: true })
+    rmSync(join(appendDirectory, job), { force: true, recursive: true })
   }
   return {
-    appendFolder,
-    get: (job) => read(join(openFolder, job)) ?? read(join(wholeFolder, job)),
+    appendFolder: appendDirectory,
+    get: (job) => read(join(openDirectory, job)) ?? read(join(completeDirectory, job)),
     put(record, listing) {
       const { job, whole } = record
-      if (listing) write(join(sentFolder, job), gzipSync(JSON.stringify(listing)))
-      write(join(whole ? wholeFolder : openFolder, job), JSON.stringify(record))
+      if (listing) write(join(sentDirectory, job), gzipSync(JSON.stringify(listing)))
+      write(join(whole ? completeDirectory : openDirectory, job), JSON.stringify(record))
       if (!whole) return
       remove(job)
-      prune(wholeFolder)
+      prune(completeDirectory)
     },
     listing: (job) =>
-      JSON.parse(gunzipSync(readFileSync(join(sentFolder, job))).toString()) as TreeListing,
+      JSON.parse(gunzipSync(readFileSync(join(sentDirectory, job))).toString()) as TreeListing,
     remove,
-    lookLater: (look) => write(join(lateFolder, look.job), JSON.stringify(look)),
+    lookLater: (rescan) => write(join(rescanDirectory, rescan.job), JSON.stringify(rescan)),
     looks: (node) =>
-      readdirSync(lateFolder)
-        .flatMap((job) => read<LateLook>(join(lateFolder, job)) ?? [])
-        .filter((look) => look.node === node),
-    isLate: (job) => existsSync(join(lateFolder, job)),
-    looked: (job) => rmSync(join(lateFolder, job), { force: true }),
+      readdirSync(rescanDirectory)
+        .flatMap((job) => read<LateLook>(join(rescanDirectory, job)) ?? [])
+        .filter((rescan) => rescan.node === node),
+    isLate: (job) => existsSync(join(rescanDirectory, job)),
+    looked: (job) => rmSync(join(rescanDirectory, job), { force: true }),
     addNotes(job, text) {
-      const file = join(notesFolder, job)
+      const file = join(notesDirectory, job)
       const size = statSync(file, { throwIfNoEntry: false })?.size
-      if (size === undefined) prune(notesFolder)
+      if (size === undefined) prune(notesDirectory)
       if ((size ?? 0) < notesBytesMax) appendFileSync(file, text, { mode: 0o600 })
     },
     takeNotes(jobs) {
-      const wanted = jobs && new Set(jobs)
-      const taken = join(folder, `notes-${process.pid}`)
-      return readdirSync(notesFolder)
-        .filter((job) => wanted?.has(job) ?? true)
+      const selected = jobs && new Set(jobs)
+      const taken = join(directory, `notes-${process.pid}`)
+      return readdirSync(notesDirectory)
+        .filter((job) => selected?.has(job) ?? true)
         .map((job) => {
           try {
-            renameSync(join(notesFolder, job), taken)
+            renameSync(join(notesDirectory, job), taken)
             return readFileSync(taken, 'utf8')
           } catch {
-            // Another command has printed them.
+            // Another command has already printed them.
             return ''
           } finally {
             rmSync(taken, { force: true })
@@ -182,23 +195,23 @@ export function openRecords(terminal: Terminal): Records {
         })
         .join('')
     },
-    open: () => readdirSync(openFolder).flatMap((job) => read(join(openFolder, job)) ?? []),
+    open: () => readdirSync(openDirectory).flatMap((job) => read(join(openDirectory, job)) ?? []),
     lock: (root) => lock(lockFile('lock', root), terminal, lockWaitMs),
     helperLock: (node) => lock(lockFile('helper', node), terminal, 0),
     helperRuns(node) {
       const file = lockFile('helper', node)
-      return existsSync(file) && !isLeft(file)
+      return existsSync(file) && !isStale(file)
     },
   }
 }
 
-function prune(folder: string): void {
-  const names = readdirSync(folder)
+function prune(directory: string): void {
+  const names = readdirSync(directory)
   if (names.length <= recordsMax) return
-  const aged = names.map((name) => ({ name, at: statSync(join(folder, name)).mtimeMs }))
+  const aged = names.map((name) => ({ name, at: statSync(join(directory, name)).mtimeMs }))
   aged.sort((a, b) => a.at - b.at)
   for (const { name } of aged.slice(0, names.length - recordsMax * 0.9)) {
-    rmSync(join(folder, name), { force: true })
+    rmSync(join(directory, name), { force: true })
   }
 }
 
@@ -215,20 +228,20 @@ async function lock(
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error
     }
-    if (isLeft(file)) {
-      takeAway(file)
+    if (isStale(file)) {
+      removeStaleLock(file)
       continue
     }
     if (terminal.nowEpochMs() >= until) return undefined
-    await terminal.sleep(lockLookMs)
+    await terminal.sleep(lockPollMs)
   }
 }
 
-/** Whether the process that holds the lock has ended. */
-function isLeft(file: string): boolean {
+/** Returns whether the process that holds the lock has exited. */
+function isStale(file: string): boolean {
   try {
     const text = readFileSync(file, 'utf8')
-    // The file is empty: it has just been made, or its maker ended at that moment.
+    // An empty file was either just created, or its creator died before writing the pid.
     if (text === '') return Date.now() - statSync(file).mtimeMs > emptyMsMax
     process.kill(Number(text), 0)
     return false
@@ -237,25 +250,25 @@ function isLeft(file: string): boolean {
   }
 }
 
-/** Removes a lock. If another process has taken it in the meantime, it is put back. */
-function takeAway(file: string): void {
+/** Removes a stale lock, and restores it if another process has acquired it in the meantime. */
+function removeStaleLock(file: string): void {
   const aside = `${file}.${process.pid}`
   try {
     renameSync(file, aside)
-    if (!isLeft(aside)) linkSync(aside, file)
+    if (!isStale(aside)) linkSync(aside, file)
   } catch {
-    // Another process was faster.
+    // Another process won the race.
   }
   rmSync(aside, { force: true })
 }
 
-function stateFolder({ env: { XDG_STATE_HOME: states, HOME: home } }: Terminal): string {
+function stateDirectory({ env: { XDG_STATE_HOME: states, HOME: home } }: Terminal): string {
   return join(states || join(home || homedir(), '.local', 'state'), 'gridnode', 'batch')
 }
 
-/** The working directory of jobs that ask for `/`, as programs do that need none. */
+/** Returns the working directory for jobs that request `/`, as programs that need none do. */
 export function emptyDirectory(terminal: Terminal): string {
-  const directory = join(stateFolder(terminal), 'empty')
+  const directory = join(stateDirectory(terminal), 'empty')
   mkdirSync(directory, { recursive: true, mode: 0o700 })
   return directory
 }

@@ -1,5 +1,5 @@
-// Lists jobs for all batch commands: a line for a job, or for each task of an array that has
-// started. Waiting tasks of an array share a line.
+// Lists jobs for all batch commands: one line per job, or per started array task. The pending tasks
+// of an array share a line.
 
 import type { BatchRow } from '../../../node/http/api/batch.ts'
 import type { TaskRow } from '../../../node/http/api/jobs.ts'
@@ -25,8 +25,8 @@ import { readId, type NamedJob } from './job-ids.ts'
 import { openRecords, type JobRecord, type Records } from './records.ts'
 
 /**
- * `parked`: waits for other jobs or for a time. `returning`: it has ended, and its files are not
- * back yet. `walltime`, `memory`: ended at a limit. `lost`: given up, because no site could run it.
+ * `parked`: waiting for a dependency or a begin time. `returning`: finished, but not yet copied
+ * back. `walltime`, `memory`: killed at that limit. `lost`: abandoned because no site could run it.
  */
 export type LineState =
   | 'waiting'
@@ -46,30 +46,30 @@ export interface Line {
   readonly row: BatchRow
   readonly record: JobRecord | undefined
   readonly id: string
-  /** Undefined for a single job, and for tasks that wait together. */
+  /** Undefined for a non-array job and for a group of pending tasks. */
   readonly task: number | undefined
-  /** For an array, the tasks that wait, as ranges. */
+  /** The pending tasks of an array, as ranges. */
   readonly waiting: string
   readonly state: LineState
-  /** 0-255; 0 while there is none. */
+  /** 0-255; 0 until the task has an exit code. */
   readonly exitCode: number
   readonly site: string
   readonly detail: string
-  /** Why it waits at its home. Absent for a task that a site has. */
+  /** The pending reason at the home. Absent for a task that has been placed at a site. */
   readonly wait?: Wait
-  /** For a waiting line, if that is known. */
+  /** Expected start time of a pending line, if known. */
   readonly expectedStartEpochMs?: number | undefined
-  /** The site by which `-M` selected it. */
+  /** The site name through which `-M` selected this line. */
   readonly cluster?: string
   readonly startedEpochMs: number | undefined
   readonly endedEpochMs: number | undefined
-  /** What it used, if its site has measured it. */
+  /** CPU time used, if the host measured it. */
   readonly cpuMs?: number
   readonly memoryBytesPeak?: number
 }
 
 export interface Asked {
-  /** Ids in base ten, perhaps with tasks: `12`, `12_3`, `12[3-5]`, `12.3`, `12.site`. */
+  /** Decimal job ids, optionally with tasks: `12`, `12_3`, `12[3-5]`, `12.3`, `12.site`. */
   readonly ids?: readonly string[]
   readonly state: 'open' | 'all'
   readonly user?: string | undefined
@@ -77,27 +77,27 @@ export interface Asked {
 
 export interface Found {
   readonly lines: readonly Line[]
-  /** Ids that no job has. */
+  /** Ids that match no job. */
   readonly unknown: readonly string[]
 }
 
 const idsMax = 1_000
-/** A younger job may still be on its way to the node. */
-const forgottenMs = 3_600_000
+/** Minimum age of a job to count as purged. A newer one may not have reached the daemon yet. */
+const purgedAgeMs = 3_600_000
 
-/** Asks the node once, copies back what has ended, and returns the lines to show. */
-export async function findLines(context: Context, asked: Asked): Promise<Found> {
+/** Queries the daemon, copies back the results of finished tasks, and returns the lines to show. */
+export async function findLines(context: Context, query: Asked): Promise<Found> {
   const records = openRecords(context.terminal)
-  const named = asked.ids?.map((text) => ({ text, named: readId(text) }))
+  const named = query.ids?.map((text) => ({ text, named: readId(text) }))
   const rows: BatchRow[] = []
   const jobs = named && [...new Set(named.flatMap(({ named: one }) => one?.job ?? []))]
-  const pieces = jobs ? pieced(jobs) : [undefined]
+  const pieces = jobs ? inBatches(jobs) : [undefined]
   for (const piece of pieces) {
     rows.push(
       ...(await context.client().get<readonly BatchRow[]>('/v1/batch', {
         ...(piece && { jobs: piece.join(',') }),
-        state: jobs ? 'all' : asked.state,
-        user: asked.user,
+        state: jobs ? 'all' : query.state,
+        user: query.user,
         limit: 10_000,
       })),
     )
@@ -106,35 +106,35 @@ export async function findLines(context: Context, asked: Asked): Promise<Found> 
   await copyBack(context, records, alone ? rows : await withOpen(context, records, rows))
   const lines = rows
     .flatMap((row) => linesOf(row, records.get(row.job)))
-    // It is not parked by a wish of its owner.
+    // The delay is caused by the rescan and was not requested by the owner.
     .map((line): Line =>
       line.state === 'parked' && records.isLate(line.row.job)
         ? { ...line, state: 'waiting', wait: { reason: 'auction' } }
         : line,
     )
-  // After the lines, so that a job never shows as finished before its messages are printed.
+  // Print after computing the lines, so that a job never shows as finished before its messages.
   const notes = records.takeNotes(jobs)
   if (notes !== '') await context.terminal.err.write(notes)
   if (!named) return { lines, unknown: [] }
   const byJob = Map.groupBy(lines, ({ row }) => row.job)
   const unknown = named.filter(
-    ({ named: one }) => !one || meantOf(byJob.get(one.job) ?? [], [one]).length === 0,
+    ({ named: one }) => !one || selectLines(byJob.get(one.job) ?? [], [one]).length === 0,
   )
-  const wanted = Map.groupBy(
+  const requested = Map.groupBy(
     named.flatMap(({ named: one }) => one ?? []),
     ({ job }) => job,
   )
   return {
     lines: [...byJob].flatMap(([job, own]) => {
-      const tasks = wanted.get(job)
-      return tasks ? meantOf(own, tasks) : []
+      const tasks = requested.get(job)
+      return tasks ? selectLines(own, tasks) : []
     }),
     unknown: unknown.map(({ text }) => text),
   }
 }
 
-/** The lines that were asked for. Of tasks that wait together, only those. */
-function meantOf(lines: readonly Line[], named: readonly NamedJob[]): readonly Line[] {
+/** Selects the requested lines, narrowing groups of pending tasks to the requested tasks. */
+function selectLines(lines: readonly Line[], named: readonly NamedJob[]): readonly Line[] {
   const isWhole = named.some(({ tasks }) => tasks === undefined)
   if (isWhole) return lines
   const tasks = named.reduce<Ranges>((all, one) => addRanges(all, one.tasks!), emptyRanges)
@@ -152,7 +152,7 @@ function rangesIn({ waiting }: Line): Ranges {
   return parseRanges(waiting, { last: limits.taskNumberMax }) ?? emptyRanges
 }
 
-/** Whether it waited for jobs whose files are not back. Its own must come after theirs. */
+/** Returns whether the job depends on jobs that are not yet copied back, which must go first. */
 function followsOpen(records: Records, job: string): boolean {
   // The parent of a `singleton` dependency is stored as ''.
   return (records.get(job)?.after ?? []).some(
@@ -160,14 +160,14 @@ function followsOpen(records: Records, job: string): boolean {
   )
 }
 
-/** Copies back the missing files of all jobs. True when there were some. */
+/** Copies back the outstanding results of all jobs. Returns true if it made progress. */
 export async function copyBackOpen(context: Context, records: Records): Promise<boolean> {
   const before = JSON.stringify(records.open())
   await copyBack(context, records, await withOpen(context, records, []))
   return JSON.stringify(records.open()) !== before
 }
 
-/** Adds ended jobs whose files are not back. They are asked for by name. */
+/** Adds the jobs whose copy-back is not complete, querying them by id. */
 async function withOpen(
   context: Context,
   records: Records,
@@ -178,7 +178,7 @@ async function withOpen(
     .open()
     .filter(({ job, node }) => node === context.directory && !known.has(job))
   const found: BatchRow[] = [...rows]
-  for (const piece of pieced(others.map(({ job }) => job))) {
+  for (const piece of inBatches(others.map(({ job }) => job))) {
     found.push(
       ...(await context.client().get<readonly BatchRow[]>('/v1/batch', {
         jobs: piece.join(','),
@@ -188,16 +188,16 @@ async function withOpen(
     )
   }
   const all = new Set(found.map(({ job }) => job))
-  const longAgo = context.terminal.nowEpochMs() - forgottenMs
+  const longAgo = context.terminal.nowEpochMs() - purgedAgeMs
   for (const record of others) {
-    // The node has deleted the job, and with it the missing files.
-    const isGone = !all.has(record.job) && record.submittedEpochMs < longAgo
-    if (isGone) records.put({ ...record, whole: true })
+    // The daemon has purged the job, including the files that were not copied back.
+    const isPurged = !all.has(record.job) && record.submittedEpochMs < longAgo
+    if (isPurged) records.put({ ...record, whole: true })
   }
   return found
 }
 
-function pieced(jobs: readonly string[]): string[][] {
+function inBatches(jobs: readonly string[]): string[][] {
   const pieces: string[][] = []
   for (let at = 0; at < jobs.length; at += idsMax) pieces.push(jobs.slice(at, at + idsMax))
   return pieces
@@ -298,7 +298,7 @@ export const endedStates: ReadonlySet<LineState> = new Set<LineState>([
   'lost',
 ])
 
-/** A line for each of the tasks that wait together. */
+/** Expands each group of pending tasks into one line per task. */
 export function eachTask(lines: readonly Line[]): readonly Line[] {
   return lines.flatMap((line) =>
     line.waiting === ''
@@ -307,18 +307,21 @@ export function eachTask(lines: readonly Line[]): readonly Line[] {
   )
 }
 
-/** Whether it was submitted by the batch commands, or by a user of this name. */
+/** Returns whether the job has a local record or was submitted under this user's name. */
 export function isOwn({ terminal }: Context, { record, row }: Line): boolean {
   return record !== undefined || row.user === userName(terminal)
 }
 
-/** Ids for the lines in `meant`. If other lines of a job are open, the id has the tasks, too. */
-export function idsOfLines(meant: readonly Line[], all: readonly Line[]): readonly string[] {
+/**
+ * Returns ids for the `selected` lines. An id includes a task list if the job has other unfinished
+ * lines.
+ */
+export function idsOfLines(selected: readonly Line[], all: readonly Line[]): readonly string[] {
   const open = Map.groupBy(
     all.filter(({ state }) => !endedStates.has(state)),
     ({ id }) => id,
   )
-  return [...Map.groupBy(meant, ({ id }) => id)].map(([id, lines]) => {
+  return [...Map.groupBy(selected, ({ id }) => id)].map(([id, lines]) => {
     if (lines.length === (open.get(id)?.length ?? 0)) return id
     const tasks = lines.reduce<Ranges>(
       (ranges, line) =>
@@ -329,7 +332,7 @@ export function idsOfLines(meant: readonly Line[], all: readonly Line[]): readon
   })
 }
 
-/** The number of tasks in a line. */
+/** Returns the number of tasks in a line. */
 export function tasksOf(line: Line): number {
   return line.waiting === '' ? 1 : rangesSize(rangesIn(line))
 }

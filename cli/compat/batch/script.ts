@@ -1,5 +1,6 @@
-// Reads what a submitting command got, as its scheduler does: options of the command line before
-// those of the script, and the script from a file, from standard input, or made from a command.
+// Reads the input of a submission command as its scheduler does. Command-line options override
+// script directives. The script comes from a file or standard input, or is generated from a
+// command.
 
 import { existsSync, statSync } from 'node:fs'
 import { basename, isAbsolute, join, resolve } from 'node:path'
@@ -28,11 +29,11 @@ import { emptyDirectory, type Dialect, type JobRecord } from './records.ts'
 import { sequence } from './stream-files.ts'
 import type { BatchJob } from './submission.ts'
 
-/** What a client hands in that has a command and no script. */
+/** A script generated for a client that submits a command instead of a script. */
 export interface MadeScript {
   readonly script: string
   readonly command: string
-  /** They count over all others. */
+  /** These override all other options. */
   readonly options: JobOptions
 }
 
@@ -41,21 +42,21 @@ export interface BatchScript {
   readonly directives: Directives
 }
 
-interface Manner {
+interface Conventions {
   readonly command: string
-  /** The shell for a script without `#!`. Undefined: the script must have that line. */
+  /** The shell for a script without `#!`; undefined if that line is required. */
   readonly shell: string | undefined
   /** The arguments after the options are always a command line. */
   readonly commandLine: boolean
-  /** The name of a job that came by standard input without one. */
+  /** The default name of a job that is read from standard input. */
   readonly stdinName: string
-  /** Output files are appended to unless an option says otherwise. */
+  /** Output files are appended to by default. */
   readonly appends: boolean
-  /** The default streams; '' for none. */
+  /** Returns the default output file patterns; '' for none. */
   defaultStreams(name: string, array: boolean): { readonly out: string; readonly error: string }
 }
 
-const manners: Readonly<Record<Dialect, Manner>> = {
+const conventionsByDialect: Readonly<Record<Dialect, Conventions>> = {
   slurm: {
     command: 'sbatch',
     shell: undefined,
@@ -110,130 +111,141 @@ const manners: Readonly<Record<Dialect, Manner>> = {
   },
 }
 
-/** @throws CommandFailure with all faults, in the form of the submitting command */
+/** @throws CommandFailure with all errors, in the format of the submission command */
 export async function readBatchScript(
   context: Context,
   dialect: Dialect,
   args: readonly string[],
-  made?: MadeScript,
+  generated?: MadeScript,
 ): Promise<BatchScript> {
   const { terminal } = context
-  const manner = manners[dialect]
+  const conventions = conventionsByDialect[dialect]
   const line = readArguments(dialect, args)
-  if (!line.ok) throw refused(manner.command, line.refusal.faults.map(describeFault))
-  const found = made ? scriptMade(made) : scriptOf(context, manner, line.value)
-  const faults = faultsOfScript(manner, found)
-  if (faults.length > 0) throw refused(manner.command, faults)
+  if (!line.ok) throw refused(conventions.command, line.refusal.faults.map(describeFault))
+  const found = generated ? fromGenerated(generated) : scriptOf(context, conventions, line.value)
+  const errors = scriptErrors(conventions, found)
+  if (errors.length > 0) throw refused(conventions.command, errors)
   const variables = strongerOptions(dialect, terminal.env)
   const defaults = weakerOptions(dialect, terminal)
-  // Nodes and cores come from the script. Weaker options must not change them.
-  const { cores: _cores, ...said } = defaultOptions(terminal.env)
+  // The script determines nodes and cores. Defaults must not change them.
+  const { cores: _cores, ...defaultValues } = defaultOptions(terminal.env)
   const read = await withNodeSize(context, (node) =>
-    readDirectives(found.directives, { dialect, args, variables, defaults, said, node }),
+    readDirectives(found.directives, {
+      dialect,
+      args,
+      variables,
+      defaults,
+      said: defaultValues,
+      node,
+    }),
   )
-  if (!read.ok) throw refused(manner.command, read.refusal.faults.map(describeFault))
-  const options = overrideJobOptions(read.value.options, made?.options ?? {})
+  if (!read.ok) throw refused(conventions.command, read.refusal.faults.map(describeFault))
+  const options = overrideJobOptions(read.value.options, generated?.options ?? {})
   const name = options.name ?? found.name
-  const place = options.workDirectory ?? '.'
-  const directory = place === '/' ? emptyDirectory(terminal) : resolve(terminal.cwd, place)
-  if (place === '/') {
-    await terminal.err.write(`gridnode: / is not sent; the job gets an empty directory\n`)
+  const workDirectory = options.workDirectory ?? '.'
+  const directory =
+    workDirectory === '/' ? emptyDirectory(terminal) : resolve(terminal.cwd, workDirectory)
+  if (workDirectory === '/') {
+    await terminal.err.write('gridnode: / is not sent; the job runs in an empty directory\n')
   }
   if (!statSync(directory, { throwIfNoEntry: false })?.isDirectory()) {
-    throw refused(manner.command, [`there is no directory ${directory}`])
+    throw refused(conventions.command, [`directory ${directory} does not exist`])
   }
-  // A client with a made script reports them itself, once for all of its jobs.
-  const notes = made ? [] : ignoredNotes(read.value)
+  // A client with a generated script reports ignored options itself, once for all its jobs.
+  const notes = generated ? [] : ignoredNotes(read.value)
   if (notes.length > 0) await terminal.err.write(notes.join(''))
   return {
     directives: read.value,
     job: {
       dialect,
       options: { ...options, name },
-      script: withShell(found.script, options.shell, manner.shell),
+      script: withShell(found.script, options.shell, conventions.shell),
       isUtf8: found.isUtf8 ?? true,
       args: found.args,
       fallbackName: name,
       directory,
-      ...(place === '/' && { hasNoDirectory: true }),
-      wholeEnvironment: options.wholeEnvironment ?? takesAll(dialect, read.value),
-      streams: streamsOf(manner, options, { name, directory }),
+      ...(workDirectory === '/' && { hasNoDirectory: true }),
+      wholeEnvironment: options.wholeEnvironment ?? exportsAll(dialect, read.value),
+      streams: streamsOf(conventions, options, { name, directory }),
       command: found.path,
       waits: read.value.switches.wait ?? false,
     },
   }
 }
 
-/** Whether all variables are sent. sbatch and bsub do that unless some are named. */
-function takesAll(dialect: Dialect, { settings }: Directives): boolean {
+/**
+ * Returns whether the entire environment is exported. sbatch and bsub export it unless variables
+ * are listed explicitly.
+ */
+function exportsAll(dialect: Dialect, { settings }: Directives): boolean {
   if (dialect === 'slurm') return !settings.some(({ option }) => /--export\b/.test(option))
   return dialect === 'lsf' && !settings.some(({ option }) => /-env\b/.test(option))
 }
 
-export function refused(command: string, faults: readonly string[]): CommandFailure {
-  const text = faults.map((fault) => `${command}: error: ${fault}`).join('\n')
+export function refused(command: string, errors: readonly string[]): CommandFailure {
+  const text = errors.map((error) => `${command}: error: ${error}`).join('\n')
   return new CommandFailure(1, 'usage', text)
 }
 
 interface FoundScript {
   readonly script: string
-  /** True when left out; see script-text.ts. */
+  /** Defaults to true; see script-text.ts. */
   readonly isUtf8?: boolean
-  /** The text that is searched for directives. Of a command that is only its first line. */
+  /** The text that is scanned for directives. For a command, this is only the `#!` line. */
   readonly directives: string
   readonly args: readonly string[]
   readonly name: string
-  /** Its path; '(null)' for a script that was made or piped. */
+  /** The script's path; '(null)' for a wrapped command or a piped script. */
   readonly path: string
 }
 
-function scriptMade({ script, command }: MadeScript): FoundScript {
+function fromGenerated({ script, command }: MadeScript): FoundScript {
   return { script, directives: '#!/bin/sh\n', args: [], name: basename(command), path: command }
 }
 
-function scriptOf({ terminal }: Context, manner: Manner, line: Directives): FoundScript {
+function scriptOf({ terminal }: Context, conventions: Conventions, line: Directives): FoundScript {
   const { operands, switches } = line
   const none = '(null)'
   if (switches.wrap !== undefined) {
-    const made = `# This script was created by ${manner.command} --wrap.`
-    const script = `#!/bin/sh\n${made}\n\n${switches.wrap}\n`
+    const generated = `# This script was created by ${conventions.command} --wrap.`
+    const script = `#!/bin/sh\n${generated}\n\n${switches.wrap}\n`
     return { script, directives: '#!/bin/sh\n', args: [], name: 'wrap', path: none }
   }
   const [first, ...rest] = operands
   if (first === undefined) {
-    const { text: script, isUtf8 } = readText(manner, 0, 'stdin')
-    const name = manner.stdinName || script.trim().split('\n', 1)[0]!.slice(0, 120)
+    const { text: script, isUtf8 } = readText(conventions, 0, 'stdin')
+    const name = conventions.stdinName || script.trim().split('\n', 1)[0]!.slice(0, 120)
     return { script, isUtf8, directives: script, args: [], name, path: none }
   }
-  if (manner.commandLine || (switches.command ?? false)) {
-    const whole = manner.commandLine || rest.length === 0
+  if (conventions.commandLine || (switches.command ?? false)) {
+    const whole = conventions.commandLine || rest.length === 0
     const words = [first, ...rest.map(lsfArgument)]
     return {
       script: whole ? `#!/bin/sh\n${words.join(' ')}\n` : '#!/bin/sh\nexec "$@"\n',
       directives: '#!/bin/sh\n',
       args: whole ? [] : operands,
-      name: manner.commandLine ? operands.join(' ').slice(0, 120) : basename(first),
+      name: conventions.commandLine ? operands.join(' ').slice(0, 120) : basename(first),
       path: operands.join(' '),
     }
   }
   const path = locate(first, terminal.cwd, terminal.env['PATH'])
-  const { text: script, isUtf8 } = readText(manner, path, first)
+  const { text: script, isUtf8 } = readText(conventions, path, first)
   const own = splitWords(switches.scriptArguments ?? '', { comments: false })
-  if (!own) throw refused(manner.command, ['-F: a quote is not closed'])
+  if (!own) throw refused(conventions.command, ['-F: unterminated quote'])
   const args = [...own, ...rest]
   return { script, isUtf8, directives: script, args, name: basename(first), path }
 }
 
 /**
- * An argument as bsub adds it to the shell's line. With blanks, quotes or parentheses it stays one
- * word. Any other character, such as > and *, is for the shell.
+ * Quotes an argument as bsub does for the shell. An argument with blanks, quotes or parentheses
+ * stays one word. The shell interprets other characters, such as > and *.
  */
 function lsfArgument(word: string): string {
   if (word !== '' && !/[\s"'\\()`]/.test(word) && !word.startsWith('$')) return word
   return `'${word.replaceAll("'", "'\\''")}'`
 }
 
-/** Searches in the submitter's directory, or on the path as for a command. */
+/** Looks for the script in the submission directory, and then on PATH. */
 function locate(word: string, cwd: string, path = ''): string {
   const here = resolve(cwd, word)
   if (existsSync(here) || isAbsolute(word) || word.includes('/')) return here
@@ -246,35 +258,35 @@ function locate(word: string, cwd: string, path = ''): string {
   )
 }
 
-function readText(manner: Manner, source: string | number, shown: string): ScriptText {
+function readText(conventions: Conventions, source: string | number, shown: string): ScriptText {
   let read: BoundedRead
   try {
     read = readAtMost(source, limits.scriptBytes)
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException
-    const why = code === 'ENOENT' ? 'there is none' : message
-    throw refused(manner.command, [`Unable to open file ${shown}: ${why}`])
+    const why = code === 'ENOENT' ? 'no such file or directory' : message
+    throw refused(conventions.command, [`Unable to open file ${shown}: ${why}`])
   }
   if ('tooLarge' in read) {
-    const most = `at most ${formatBytes(limits.scriptBytes)} are taken`
-    throw refused(manner.command, [`${shown} has ${read.tooLarge}, ${most}`])
+    const limit = `the limit is ${formatBytes(limits.scriptBytes)}`
+    throw refused(conventions.command, [`${shown} has ${read.tooLarge}; ${limit}`])
   }
   const script = scriptText(read.bytes)
   if (script) return script
-  throw refused(manner.command, [`${shown} is no text`])
+  throw refused(conventions.command, [`${shown} is not a text file`])
 }
 
-function faultsOfScript(manner: Manner, { script, directives }: FoundScript): string[] {
+function scriptErrors(conventions: Conventions, { script, directives }: FoundScript): string[] {
   if (script.trim() === '') return ['Batch script is empty!']
-  if (manner.command === 'sbatch' && directives.includes('\r\n')) {
+  if (conventions.command === 'sbatch' && directives.includes('\r\n')) {
     return [
       'Batch script contains DOS line breaks (\\r\\n)',
       'instead of expected UNIX line breaks (\\n).',
     ]
   }
-  const fault = encodingFault(directives)
-  if (fault && !directives.includes('\r\n')) return [fault.detail]
-  if (manner.shell === undefined && !script.startsWith('#!')) {
+  const error = encodingFault(directives)
+  if (error && !directives.includes('\r\n')) return [error.detail]
+  if (conventions.shell === undefined && !script.startsWith('#!')) {
     return [
       'This does not look like a batch script.  The first',
       'line must start with #! followed by the path to an interpreter.',
@@ -284,32 +296,32 @@ function faultsOfScript(manner: Manner, { script, directives }: FoundScript): st
   return []
 }
 
-function withShell(script: string, asked: string | undefined, otherwise = '/bin/sh'): string {
-  if (asked !== undefined) return `#!${asked}\n${script}`
+function withShell(script: string, requested: string | undefined, otherwise = '/bin/sh'): string {
+  if (requested !== undefined) return `#!${requested}\n${script}`
   return script.startsWith('#!') ? script : `#!${otherwise}\n${script}`
 }
 
 function streamsOf(
-  manner: Manner,
+  conventions: Conventions,
   options: JobOptions,
   { name, directory }: { readonly name: string; readonly directory: string },
 ): JobRecord['streams'] {
-  const usual = manner.defaultStreams(name, options.array !== undefined)
+  const defaults = conventions.defaultStreams(name, options.array !== undefined)
   const placed = (path: string | undefined, fallback: string): string => {
     if (path === undefined || path === '') return fallback
     const at = resolve(directory, path.replace(/^[A-Za-z0-9.-]*:(?=\/)/, ''))
     const isDirectory = statSync(at, { throwIfNoEntry: false })?.isDirectory() ?? false
     return isDirectory ? join(at, basename(fallback)) : path
   }
-  const out = placed(options.stdoutPath, usual.out)
+  const out = placed(options.stdoutPath, defaults.out)
   const joined = options.joinStreams ?? false
   const together =
     options.stderrPath === undefined &&
     (joined ||
-      usual.error === usual.out ||
-      (options.stdoutPath !== undefined && usual.error === ''))
-  const error = together ? out : placed(options.stderrPath, usual.error)
-  const { appendStdout = manner.appends, appendStderr = manner.appends } = options
+      defaults.error === defaults.out ||
+      (options.stdoutPath !== undefined && defaults.error === ''))
+  const error = together ? out : placed(options.stderrPath, defaults.error)
+  const { appendStdout = conventions.appends, appendStderr = conventions.appends } = options
   const append = { out: appendStdout, error: appendStderr }
   return { out, error, join: together || joined, ...((append.out || append.error) && { append }) }
 }

@@ -1,10 +1,10 @@
-// Lists the directory of a batch job at the moment of its submission, so that a task at any site
-// sees it under the same path. Other programs may change it at the same time. A file that vanishes
-// while it is read is left out, and a growing one is taken up to its present length.
+// Lists the directory of a batch job at submission, so that a task at any site sees it under the
+// same path. Other programs may modify it concurrently: a file that disappears is skipped, and a
+// growing file is read up to its current length.
 //
-// Invariants: paths that `.gridnodeignore` names are neither sent nor copied back. Links stay
-// links, with copies of what they point to inside for released hosts. Everything else that is left
-// out is reported.
+// Invariants: paths that match `.gridnodeignore` are neither sent nor copied back. Links are
+// preserved; for older hosts, targets inside the directory are also sent as copies. Every other
+// omitted path is reported.
 
 import { existsSync, statSync, type BigIntStats } from 'node:fs'
 import { lstat, readdir, realpath, stat } from 'node:fs/promises'
@@ -36,12 +36,12 @@ import { ignoreName, readIgnored, type Ignores } from './ignore-file.ts'
 import { pathsNamed } from './named-paths.ts'
 
 export interface Share {
-  /** Absolute, without links. */
+  /** Absolute path with symbolic links resolved. */
   readonly root: string
   readonly bytesMax: number
   /**
-   * The parts that are sent, relative to the root, with the job's own directory first. Undefined:
-   * all of it.
+   * The parts that are sent, relative to the root, starting with the job's directory. If undefined,
+   * the entire root is sent.
    */
   readonly parts?: readonly string[]
   readonly ignores: Ignores
@@ -59,16 +59,16 @@ export interface Listing {
   readonly left: readonly LeftBehind[]
 }
 
-/** The beginning of the names of files that are being copied back. */
+/** Name prefix of the temporary files that are written during copy-back. */
 export const partPrefix = '.gridnode-part-'
 
 const bytesMaxDefault = 4 * 2 ** 30
-const filesAtOnce = 8
+const concurrentFiles = 8
 
 /**
- * Chooses the directory to send: the nearest one at or above `cwd` with a `.gridnodeignore`, else
- * `cwd` itself, with the files outside of it that `script` names. $GRIDNODE_SHARE names another
- * directory above.
+ * Selects the directory to send: the nearest one at or above `cwd` that has a `.gridnodeignore`, or
+ * else `cwd` plus the outside files that `script` references. $GRIDNODE_SHARE overrides this with
+ * `cwd` or one of its ancestors.
  */
 export async function openShare(cwd: string, terminal: Terminal, script = ''): Promise<Share> {
   const here = await realpath(cwd)
@@ -76,29 +76,29 @@ export async function openShare(cwd: string, terminal: Terminal, script = ''): P
   const top = named ? await realpath(resolve(cwd, named)) : marked(here)
   const root = top ?? here
   if (root !== here && !here.startsWith(root + sep)) {
-    throw usageFailure(`GRIDNODE_SHARE is ${root}, and the job's directory ${here} is not in it`)
+    throw usageFailure(`the job's directory ${here} is not inside GRIDNODE_SHARE (${root})`)
   }
-  if (isTooMuch(root, terminal)) {
+  if (isTooBroad(root, terminal)) {
     throw usageFailure(
-      `a job's directory travels with it, and ${root} is too much: work in a directory of the ` +
-        `project's own, or put a ${ignoreName} there that names what stays`,
+      `cannot send all of ${root} with the job; submit from a project directory, or create a ` +
+        `${ignoreName} there that lists the files to exclude`,
     )
   }
-  const bound = terminal.env['GRIDNODE_SHARE_BYTES']
-  const bytesMax = bound ? parseBytes(bound) : bytesMaxDefault
+  const limit = terminal.env['GRIDNODE_SHARE_BYTES']
+  const bytesMax = limit ? parseBytes(limit) : bytesMaxDefault
   if (bytesMax === undefined) {
-    throw usageFailure(`GRIDNODE_SHARE_BYTES: expected a size such as 20GiB, got '${bound}'`)
+    throw usageFailure(`GRIDNODE_SHARE_BYTES: expected a size such as 20GiB, got '${limit}'`)
   }
   const whole = { root, bytesMax, ignores: readIgnored(root) }
   if (top !== undefined || script === '') return whole
-  const beside = pathsNamed(script, here, (directory) => isTooMuch(directory, terminal))
+  const beside = pathsNamed(script, here, (directory) => isTooBroad(directory, terminal))
   if (beside.paths.length === 0) return whole
   const parts = [here, ...beside.paths].map((path) => relative(beside.root, path))
   return { root: beside.root, bytesMax, parts, ignores: readIgnored(beside.root) }
 }
 
-/** Whether a directory is more than one job may take. */
-function isTooMuch(directory: string, { env }: Pick<Terminal, 'env'>): boolean {
+/** Returns whether a directory is too broad to be sent with a job. */
+function isTooBroad(directory: string, { env }: Pick<Terminal, 'env'>): boolean {
   const home = resolve(env['HOME'] || homedir())
   return (
     directory === '/' ||
@@ -108,7 +108,7 @@ function isTooMuch(directory: string, { env }: Pick<Terminal, 'env'>): boolean {
   )
 }
 
-/** The share of a submitted job, only to find out what it leaves out. */
+/** Returns the share of a submitted job, for checking which paths it ignores. */
 export function shareAt(root: string): Share {
   return { root, bytesMax: bytesMaxDefault, ignores: readIgnored(root) }
 }
@@ -122,7 +122,7 @@ function marked(from: string): string | undefined {
   return undefined
 }
 
-/** The directory as it is now. */
+/** Lists and hashes the current contents of the directory. */
 export async function listShare(
   share: Share,
   terminal: Pick<Terminal, 'env' | 'nowEpochMs'>,
@@ -135,7 +135,7 @@ export async function listShare(
     bytes: 0,
   }
   await walk(share, share.parts?.[0] ?? '', found)
-  for (const part of share.parts?.slice(1) ?? []) await takeNamed(share, part, found)
+  for (const part of share.parts?.slice(1) ?? []) await addReferenced(share, part, found)
   const listed = [...found.files]
   const cache = await openHashes(share.root, terminal)
   const chunks = new Map<Hash, ChunkPlace>()
@@ -159,14 +159,14 @@ export async function listShare(
       files.push({ path: name, executable, sizeBytes, chunks: hashes, modifiedEpochUs })
     }
   }
-  await Promise.all(Array.from({ length: filesAtOnce }, worker))
+  await Promise.all(Array.from({ length: concurrentFiles }, worker))
   await cache.save()
   const directories = [...found.directories]
   const links = linksOf(share, found)
   return { manifest: { files, directories, links }, chunks, left: found.left }
 }
 
-/** A link to a file that is not sent under its own name is sent as a copy only. */
+/** Returns the links to send. If a link's target is not itself sent, only the copy is sent. */
 function linksOf({ root }: Share, found: Found): readonly ManifestLink[] {
   if (found.links.size === 0) return []
   const sent = withDirectoriesAbove([...found.files.keys(), ...found.directories])
@@ -177,12 +177,12 @@ function linksOf({ root }: Share, found: Found): readonly ManifestLink[] {
   })
 }
 
-/** The hash of a file's content, as the node has it for results. */
+/** Returns the digest of a file's content, as the daemon computes it for results. */
 export function digestOf(chunks: readonly Hash[]): string {
   return sha256Hex(chunks.join(','))
 }
 
-/** The hash of a file's present content; undefined when there is no such file. */
+/** Returns the digest of a file's current content, or undefined if there is no such file. */
 export async function digestNow(path: string): Promise<string | undefined> {
   try {
     if (!(await stat(path)).isFile()) return undefined
@@ -203,7 +203,10 @@ interface Found {
   bytes: number
 }
 
-/** @param real where a link to this directory leads, from the root; no further one is followed */
+/**
+ * @param real the resolved path, relative to the root, if the directory was reached through a link;
+ * further links to directories are not followed
+ */
 async function walk(share: Share, path: string, found: Found, real?: string): Promise<void> {
   const directory = join(share.root, path)
   let entries
@@ -211,7 +214,7 @@ async function walk(share: Share, path: string, found: Found, real?: string): Pr
     entries = await readdir(directory, { withFileTypes: true })
   } catch (error) {
     if (isGone(error)) return
-    throw failure('no_input', `${directory} cannot be listed: ${(error as Error).message}`)
+    throw failure('no_input', `cannot list ${directory}: ${(error as Error).message}`)
   }
   if (entries.length === 0 && path !== '') found.directories.add(path)
   for (const entry of entries) {
@@ -219,23 +222,23 @@ async function walk(share: Share, path: string, found: Found, real?: string): Pr
     const isDirectory = entry.isSymbolicLink() ? undefined : entry.isDirectory()
     if (entry.name.startsWith(partPrefix) || share.ignores(below, isDirectory)) continue
     const realBelow = real === undefined ? undefined : `${real}/${entry.name}`
-    // A link must not be a way around the ignore file, unless it names the ignored directory.
+    // A link must not bypass the ignore file, unless it points directly to an ignored directory.
     if (realBelow && share.ignores(realBelow, isDirectory) && !share.ignores(real!, true)) continue
-    const whole = join(directory, entry.name)
-    const fault = pathFault(below)
-    const leave = (why: string): number => found.left.push({ path: whole, why })
-    if (fault) leave(`the path ${faultTexts[fault]}`)
-    else if (await isUnreadable(whole)) leave('its name is not in UTF-8')
+    const fullPath = join(directory, entry.name)
+    const problem = pathFault(below)
+    const omit = (why: string): number => found.left.push({ path: fullPath, why })
+    if (problem) omit(`the path ${faultTexts[problem]}`)
+    else if (await isUnreadable(fullPath)) omit('its name is not valid UTF-8')
     else if (entry.isDirectory()) await walk(share, below, found, realBelow)
-    else if (entry.isFile()) await take(share, below, found)
-    else if (!entry.isSymbolicLink()) leave('it is neither a file nor a directory')
-    else await takeLink(share, below, found, real !== undefined)
+    else if (entry.isFile()) await addFile(share, below, found)
+    else if (!entry.isSymbolicLink()) omit('it is neither a file nor a directory')
+    else await addLink(share, below, found, real !== undefined)
   }
 }
 
 /**
- * Whether a file cannot be found by its listed name. A name that is not UTF-8 is listed with other
- * characters.
+ * Returns whether a file cannot be opened by its listed name, because invalid UTF-8 in the name was
+ * replaced.
  */
 async function isUnreadable(path: string): Promise<boolean> {
   if (!path.includes('\ufffd')) return false
@@ -243,32 +246,31 @@ async function isUnreadable(path: string): Promise<boolean> {
 }
 
 /** @param isCopy whether the link is in a linked directory */
-async function takeLink(share: Share, path: string, found: Found, isCopy: boolean): Promise<void> {
-  const whole = join(share.root, path)
-  const link = readLink(whole, share.root)
+async function addLink(share: Share, path: string, found: Found, isCopy: boolean): Promise<void> {
+  const fullPath = join(share.root, path)
+  const link = readLink(fullPath, share.root)
   const { place, kind, real } = link
-  const leave = (why: string): void => void found.left.push({ path: whole, why })
-  if (place === 'inside' && kind === 'file') await take(share, path, found)
+  const omit = (why: string): void => void found.left.push({ path: fullPath, why })
+  if (place === 'inside' && kind === 'file') await addFile(share, path, found)
   if (isCopy) return
-  if (place === 'inside' && kind === 'directory' && !whole.startsWith(real + sep)) {
+  if (place === 'inside' && kind === 'directory' && !fullPath.startsWith(real + sep)) {
     await walk(share, path, found, relative(share.root, real))
   }
   if (place === 'outside' && isSoftware(real, '/')) {
-    leave(`it is a link to ${real}, which is software of this site; ${ownSoftwareFix}`)
+    omit(`it is a link to ${real}, which is software installed at this site; ${ownSoftwareFix}`)
   } else if (place === 'outside') {
-    leave(
-      `it is a link out of ${share.root}, to ${real}${
-        kind === 'directory' ? '; the job finds an empty directory' : ''
-      }`,
+    omit(
+      `it is a link to ${real}, outside ` +
+        `${share.root}${kind === 'directory' ? '; the job sees an empty directory' : ''}`,
     )
   }
   if (place === 'outside' && kind === 'directory') found.directories.add(path)
   else if (found.links.size < linksMax) found.links.set(path, link)
-  else if (kind !== 'file' || place !== 'inside') leave(`there are more than ${linksMax} links`)
+  else if (kind !== 'file' || place !== 'inside') omit(`there are more than ${linksMax} links`)
 }
 
-/** Adds a path outside of the job's directory that the script names, unless it is too much. */
-async function takeNamed(share: Share, path: string, found: Found): Promise<void> {
+/** Adds an outside path that the script references, unless it is too large or unreadable. */
+async function addReferenced(share: Share, path: string, found: Found): Promise<void> {
   const {
     bytes,
     files: { size },
@@ -278,18 +280,18 @@ async function takeNamed(share: Share, path: string, found: Found): Promise<void
     const status = await stat(join(share.root, path))
     if (share.ignores(path, status.isDirectory())) return
     if (status.isDirectory()) await walk(share, path, found)
-    else await take(share, path, found)
+    else await addFile(share, path, found)
   } catch (error) {
     if (isGone(error)) return
     found.bytes = bytes
     for (const name of [...found.files.keys()].slice(size)) found.files.delete(name)
     for (const name of [...found.directories].slice(directories)) found.directories.delete(name)
-    const why = 'it is named in the script, and is too much or cannot be read'
+    const why = 'the script references it, but it is too large or unreadable'
     found.left.push({ path: join(share.root, path), why })
   }
 }
 
-async function take(share: Share, path: string, found: Found): Promise<void> {
+async function addFile(share: Share, path: string, found: Found): Promise<void> {
   let stats: BigIntStats
   try {
     stats = await stat(join(share.root, path), { bigint: true })
@@ -302,8 +304,8 @@ async function take(share: Share, path: string, found: Found): Promise<void> {
   if (found.bytes > share.bytesMax || found.files.size >= limits.filesPerManifest) {
     throw failure(
       'share_too_large',
-      `${share.root} holds more than ${formatBytes(share.bytesMax)} or ` +
-        `${limits.filesPerManifest} files; name what stays in ${ignoreName}, or raise ` +
+      `${share.root} contains more than ${formatBytes(share.bytesMax)} or ` +
+        `${limits.filesPerManifest} files; exclude files in ${ignoreName}, or raise ` +
         'GRIDNODE_SHARE_BYTES',
     )
   }

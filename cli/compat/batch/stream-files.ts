@@ -1,13 +1,13 @@
-// Finds the files for a task's output, from the pattern that the user gave in the scheduler's form.
+// Resolves a task's output files from the user's file name patterns, in the scheduler's syntax.
 
 import type { BatchRow } from '../../../node/http/api/batch.ts'
 import { expandPattern } from '../../../protocol/rules/jobs/output-paths.ts'
 import type { JobRecord } from './records.ts'
 
-/** The number of a job in a pattern of PBS, without its server and its task. */
+/** Placeholder for the job's sequence number in a PBS pattern, without server or task. */
 export const sequence = '$GN_ID'
 
-/** The paths; '' for none. They are equal when both streams go to one file. */
+/** Returns the output and error paths; '' for none. They are equal if the streams are joined. */
 export function streamFiles(
   record: JobRecord,
   row: BatchRow,

@@ -1,5 +1,5 @@
-// Submits a batch job: the directory as it is, the script, and the variables that a task needs,
-// signed by the user. The record for copying its files back is stored before the job is submitted.
+// Submits a batch job, signed by the user: a snapshot of the directory, the script, and the task's
+// environment. The copy-back record is stored before the job is submitted.
 
 import { realpathSync } from 'node:fs'
 import { isAbsolute, join, relative } from 'node:path'
@@ -45,16 +45,15 @@ export interface BatchJob {
   readonly fallbackName: string
   /** The absolute path where the task starts. */
   readonly directory: string
-  /** It asked for `/`, so `directory` is an empty one, which the task need not see by its path. */
-  readonly hasNoDirectory?: true
   /**
-   * Whether all variables of the submitter are sent that may be; else only those that the options
-   * name.
+   * The job requested `/`, so `directory` is empty and the task need not see it under that path.
    */
+  readonly hasNoDirectory?: true
+  /** Exports all eligible variables of the submitter, not only those listed in the options. */
   readonly wholeEnvironment: boolean
   readonly streams: JobRecord['streams']
   readonly command: string
-  /** The command ends only with the job. */
+  /** The command blocks until the job has finished. */
   readonly waits: boolean
 }
 
@@ -64,7 +63,7 @@ export interface Submitted {
   readonly id: string
 }
 
-/** How often the directory is listed again if it changes while it is sent. */
+/** Maximum number of attempts if the directory changes during the upload. */
 const triesMax = 6
 const leftShown = 10
 const noLine = { show: () => undefined, print: () => undefined, clear: () => undefined }
@@ -77,8 +76,8 @@ export async function submitBatch(context: Context, batch: BatchJob): Promise<Su
       const again =
         error instanceof CommandFailure &&
         ['inputs_changed', 'conflict', 'id_taken'].includes(error.code)
-      const gone = (error as NodeJS.ErrnoException).code === 'ENOENT'
-      if (tries >= triesMax || !(again || gone)) throw error
+      const isMissing = (error as NodeJS.ErrnoException).code === 'ENOENT'
+      if (tries >= triesMax || !(again || isMissing)) throw error
       await context.terminal.sleep(50 * tries)
     }
   }
@@ -108,7 +107,7 @@ async function submitOnce(context: Context, batch: BatchJob): Promise<Submitted>
   const now = terminal.nowEpochMs()
   const constraints = constraintsOf(options, now)
   const begins = beginEpochMs(options.begin, now) ?? 0
-  // A command that waits for the job writes no further files.
+  // A command that blocks on the job writes no further files, so no rescan is needed.
   const isLate = !batch.waits && helperMayRun(terminal)
   const draft = jobDocument({
     options,
@@ -127,7 +126,7 @@ async function submitOnce(context: Context, batch: BatchJob): Promise<Submitted>
   const { document: drawn, notes } = await preflight(context, draft, options)
   const document =
     terminal.env['GRIDNODE_SHORT_IDS'] === 'on'
-      ? (withShortId(drawn) ?? (await keptLong(context, drawn)))
+      ? (withShortId(drawn) ?? (await warnOfLongId(context, drawn)))
       : drawn
   const { note, sid } = signJob(document, user.signer)
   const record: JobRecord = {
@@ -158,30 +157,27 @@ async function submitOnce(context: Context, batch: BatchJob): Promise<Submitted>
   }
   try {
     const { job } = await postJob(context, { note, sid, user, wishes: constraints, isSilent: true })
-    await reportLeftBehind(context, left)
+    await reportOmitted(context, left)
     await warnOfPaths(context, { batch, options, root: share.root, directory, manifest })
     await reportVariables(terminal, options, { root: share.root })
     await printNotes(context, notes, 'gridnode')
     startHelper(context)
     return { job, id: decimalOf(job) }
   } catch (error) {
-    // If the answer was lost, the job may have been submitted, so its record stays.
+    // If the response was lost, the job may have been submitted, so keep its record.
     if (error instanceof CommandFailure && error.code !== 'unreachable') records.remove(record.job)
     throw error
   }
 }
 
-async function keptLong({ terminal }: Context, document: JobDocument): Promise<JobDocument> {
-  const words = 'the job is too large for a short id (GRIDNODE_SHORT_IDS), and has a long one'
-  await terminal.err.write(`gridnode: ${words}\n`)
+async function warnOfLongId({ terminal }: Context, document: JobDocument): Promise<JobDocument> {
+  const message = 'the job is too large for a short id (GRIDNODE_SHORT_IDS); using a long id'
+  await terminal.err.write(`gridnode: ${message}\n`)
   return document
 }
 
-/**
- * Reports which files are not sent, so that nobody computes with a part of the data without knowing
- * it.
- */
-async function reportLeftBehind({ terminal }: Context, left: readonly LeftBehind[]): Promise<void> {
+/** Reports the files that are not sent, so that a job never silently runs on partial data. */
+async function reportOmitted({ terminal }: Context, left: readonly LeftBehind[]): Promise<void> {
   const lines = left.slice(0, leftShown).map(({ path, why }) => `${path} is not sent: ${why}`)
   if (left.length > leftShown) lines.push(`and ${left.length - leftShown} more are not sent`)
   if (lines.length === 0) return
@@ -216,7 +212,7 @@ async function warnOfPaths(
   for (const text of warnings) await terminal.err.write(`gridnode: warning: ${printable(text)}\n`)
 }
 
-/** `12.server` and `12[]` mean job 12. */
+/** Normalizes dependency ids: `12.server` and `12[]` refer to job 12. */
 function plainIds(dependencies: DependenciesOption | undefined): DependenciesOption | undefined {
   return (
     dependencies && {
@@ -230,7 +226,8 @@ function plainIds(dependencies: DependenciesOption | undefined): DependenciesOpt
 }
 
 /**
- * The paths of the output files in what is sent. A command that waits for the job finds them there.
+ * Returns the output paths relative to the share root, where a command that waits for the job looks
+ * for them.
  */
 function streamOptions(
   { out, error, join: joins }: BatchJob['streams'],
@@ -251,8 +248,8 @@ function placedScript(
 }
 
 /**
- * The start of the script at the host: a task starts at the top of what was sent, and changes to
- * the submitter's directory.
+ * Adds a change of directory to the script, because a task starts in the share root but must run in
+ * the submission directory.
  */
 function startingIn(
   script: string,

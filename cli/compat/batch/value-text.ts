@@ -1,6 +1,6 @@
-// Values as the output of more than one batch system has them.
+// Formats values that appear in the output of several batch systems.
 
-/** Local time, as Slurm prints it. */
+/** Formats a time in the local time zone, as Slurm prints it. */
 export function slurmInstant(epochMs: number): string {
   const at = new Date(epochMs)
   return (
@@ -13,14 +13,14 @@ export function two(number: number): string {
   return String(number).padStart(2, '0')
 }
 
-/** `Fri Nov 20 18:00:00 2026`, local time. */
+/** Formats a time as `Fri Nov 20 18:00:00 2026`, in the local time zone. */
 export function ctime(epochMs: number): string {
   const at = new Date(epochMs)
   const [day, month, date, year] = at.toDateString().split(' ')
   return `${day} ${month} ${date} ${at.toTimeString().slice(0, 8)} ${year}`
 }
 
-/** As text of XML. */
+/** Escapes text for XML. */
 export function escaped(text: string): string {
   return text.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;')
 }

@@ -1,4 +1,4 @@
-// The environment options of a job that a batch command submits.
+// Builds the environment options of a job that a batch command submits.
 
 import type {
   EnvironmentOption,
@@ -28,7 +28,7 @@ export function variableOptions(
 ): JobOptions {
   return {
     environment: [
-      // This is not always the top of what was sent.
+      // The submission directory may differ from the share root.
       { name: whereVariables[batch.dialect], value: directory },
       ...resolved(batch.options.environment ?? [], env),
     ],

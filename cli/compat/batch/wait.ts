@@ -1,4 +1,4 @@
-// Waits until all tasks of a job have ended and their files are back.
+// Waits until all tasks of a job have finished and their results are copied back.
 
 import type { Context } from '../../base/command.ts'
 import { endedStates, findLines, type Line } from './rows.ts'
@@ -6,7 +6,9 @@ import { endedStates, findLines, type Line } from './rows.ts'
 const firstMs = 250
 const lastMs = 5_000
 
-/** Returns the largest exit code of its tasks; 1 if one has none and did not end well. */
+/**
+ * Returns the highest exit code of the job's tasks. An unsuccessful task without one counts as 1.
+ */
 export async function waitForJob(
   context: Context,
   id: string,

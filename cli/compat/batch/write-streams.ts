@@ -1,4 +1,4 @@
-// Writes a task's standard output and error to the files that the job's options name.
+// Writes a task's standard output and standard error to the files specified in the job's options.
 
 import { mkdir } from 'node:fs/promises'
 import { dirname, isAbsolute, join } from 'node:path'
@@ -40,7 +40,10 @@ export async function writeStreams(
           size += piece.length
         }
         if (size !== sizeBytes) {
-          throw failure('cut_short', `${path} came with ${size} of ${sizeBytes} bytes`)
+          throw failure(
+            'cut_short',
+            `incomplete download of ${path}: received ${size} of ${sizeBytes} bytes`,
+          )
         }
       }
     }

@@ -1,5 +1,5 @@
-// Converts `drmaa_v_env` to the environment options of a job. Many clients copy their whole
-// environment into it. Such a copy is treated as sbatch treats a login's environment, so that the
+// Converts `drmaa_v_env` to the environment options of a job. Many clients copy their entire
+// environment into it. Such a copy is filtered like a login environment in sbatch, so that the
 // home's module paths do not override the host's, and secrets are not sent.
 
 import { isPossibleVariable } from '../../../protocol/rules/jobs/job-variables.ts'
@@ -11,16 +11,16 @@ export interface JobEnvironment {
   readonly options: JobOptions
   /** The environment in which the job is submitted. */
   readonly env: Variables
-  /** Variables that no process can get: a name with spaces, or a value that is too long. */
+  /** Variables that cannot be exported, because the name has spaces or the value is too long. */
   readonly dropped: readonly string[]
 }
 
-/** Clients remove a few variables from their copy. */
+/** Minimum fraction of the client's variables in a copy. Clients often remove a few. */
 const copiedShareMin = 0.8
-/** The submission itself reads these. */
+/** Variables that the submission itself reads. */
 const submissionNames = /^(USER|LOGNAME|(GRIDNODE|XDG|SBATCH|SGE|LSB|PBS)_.*)$/
 
-/** Reads `NAME=VALUE` entries. Of two with one name the last is taken. */
+/** Parses `NAME=VALUE` entries. The last entry for a name wins. */
 export function variablesOf(entries: readonly string[]): Variables {
   return Object.fromEntries(
     entries.map((entry) => {

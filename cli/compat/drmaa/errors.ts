@@ -1,4 +1,4 @@
-// Error numbers of DRMAA 1.0, as far as the session answers them.
+// Defines the DRMAA 1.0 error numbers that a session returns.
 
 export const drmaaErrors = {
   success: 0,

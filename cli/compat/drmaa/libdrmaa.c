@@ -1,7 +1,7 @@
 /*
- * libdrmaa.so: the C binding of DRMAA 1.0 (GFD.133), for clients that hand in jobs through a
- * library. It holds templates and lists. All else is asked of a process of its own (session.h),
- * which is session.ts.
+ * libdrmaa.so: the C binding of DRMAA 1.0 (GFD.133), for clients that submit jobs through a
+ * library. It manages templates and lists itself, and forwards all other calls (session.h) to a
+ * helper process (session.ts).
  */
 #include "session.h"
 #include <signal.h>
@@ -24,7 +24,7 @@ int drmaa_init(const char *contact, char *error, size_t length) {
   if (!once++) pthread_atfork(NULL, NULL, in_child);
   if (line >= 0) {
     pthread_mutex_unlock(&lock);
-    return told(ALREADY_ACTIVE, NULL, error, length);
+    return report(ALREADY_ACTIVE, NULL, error, length);
   }
   if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) == 0) {
     session = start(contact, ends[1]);
@@ -32,28 +32,28 @@ int drmaa_init(const char *contact, char *error, size_t length) {
     line = ends[0];
   }
   pthread_mutex_unlock(&lock);
-  buffer question = { 0 };
-  list *answer;
-  put_field(&question, "hello");
-  int code = ask(&question, &answer, error, length);
-  free_list(answer);
+  buffer request = { 0 };
+  list *reply;
+  put_field(&request, "hello");
+  int code = call(&request, &reply, error, length);
+  free_list(reply);
   if (code == SUCCESS) return code;
   hang_up();
   return code == NO_CONNECTION ? INIT_FAILED : code;
 }
 
 int drmaa_exit(char *error, size_t length) {
-  if (line < 0) return told(NO_SESSION, NULL, error, length);
+  if (line < 0) return report(NO_SESSION, NULL, error, length);
   hang_up();
-  return told(SUCCESS, NULL, error, length);
+  return report(SUCCESS, NULL, error, length);
 }
 
 int drmaa_allocate_job_template(drmaa_job_template_t **template, char *error, size_t length) {
   *template = calloc(1, sizeof **template);
-  return told(*template ? SUCCESS : NO_MEMORY, NULL, error, length);
+  return report(*template ? SUCCESS : NO_MEMORY, NULL, error, length);
 }
 
-static void forget(drmaa_job_template_t *template, const char *name) {
+static void unset(drmaa_job_template_t *template, const char *name) {
   for (pair **at = &template->first; *at;) {
     pair *one = *at;
     if (name && strcmp(one->name, name)) { at = &one->next; continue; }
@@ -65,10 +65,10 @@ static void forget(drmaa_job_template_t *template, const char *name) {
 }
 
 int drmaa_delete_job_template(drmaa_job_template_t *template, char *error, size_t length) {
-  if (!template) return told(INVALID_ARGUMENT, NULL, error, length);
-  forget(template, NULL);
+  if (!template) return report(INVALID_ARGUMENT, NULL, error, length);
+  unset(template, NULL);
   free(template);
-  return told(SUCCESS, NULL, error, length);
+  return report(SUCCESS, NULL, error, length);
 }
 
 static int is_in(const char *const *names, const char *name) {
@@ -90,23 +90,23 @@ int drmaa_set_attribute(
   drmaa_job_template_t *template, const char *name, const char *value, char *error, size_t length
 ) {
   if (!template || !name || !value || !is_in(scalars, name)) {
-    return told(INVALID_ARGUMENT, NULL, error, length);
+    return report(INVALID_ARGUMENT, NULL, error, length);
   }
-  forget(template, name);
-  return told(set(template, name, value), NULL, error, length);
+  unset(template, name);
+  return report(set(template, name, value), NULL, error, length);
 }
 
 int drmaa_get_attribute(
-  drmaa_job_template_t *template, const char *name, char *value, size_t room, char *error,
+  drmaa_job_template_t *template, const char *name, char *value, size_t limit, char *error,
   size_t length
 ) {
   if (!template || !name || !is_in(scalars, name)) {
-    return told(INVALID_ARGUMENT, NULL, error, length);
+    return report(INVALID_ARGUMENT, NULL, error, length);
   }
   pair *one = template->first;
   while (one && strcmp(one->name, name)) one = one->next;
-  snprintf(value, room, "%s", one ? one->value : "");
-  return told(SUCCESS, NULL, error, length);
+  snprintf(value, limit, "%s", one ? one->value : "");
+  return report(SUCCESS, NULL, error, length);
 }
 
 int drmaa_set_vector_attribute(
@@ -115,11 +115,11 @@ int drmaa_set_vector_attribute(
 ) {
   int code = SUCCESS;
   if (!template || !name || !values || !is_in(vectors, name)) {
-    return told(INVALID_ARGUMENT, NULL, error, length);
+    return report(INVALID_ARGUMENT, NULL, error, length);
   }
-  forget(template, name);
+  unset(template, name);
   for (; *values && code == SUCCESS; values++) code = set(template, name, *values);
-  return told(code, NULL, error, length);
+  return report(code, NULL, error, length);
 }
 
 int drmaa_get_vector_attribute(
@@ -127,21 +127,21 @@ int drmaa_get_vector_attribute(
   size_t length
 ) {
   if (!template || !name || !is_in(vectors, name)) {
-    return told(INVALID_ARGUMENT, NULL, error, length);
+    return report(INVALID_ARGUMENT, NULL, error, length);
   }
-  if (!(*values = calloc(1, sizeof **values))) return told(NO_MEMORY, NULL, error, length);
+  if (!(*values = calloc(1, sizeof **values))) return report(NO_MEMORY, NULL, error, length);
   for (pair *one = template->first; one; one = one->next) {
     if (!strcmp(one->name, name) && !add(*values, one->value)) {
-      return told(NO_MEMORY, NULL, error, length);
+      return report(NO_MEMORY, NULL, error, length);
     }
   }
-  return told(SUCCESS, NULL, error, length);
+  return report(SUCCESS, NULL, error, length);
 }
 
 static int names_of(const char *const *names, list **values, char *error, size_t length) {
-  int whole = (*values = calloc(1, sizeof **values)) != NULL;
-  for (; whole && *names; names++) whole = add(*values, *names);
-  return told(whole ? SUCCESS : NO_MEMORY, NULL, error, length);
+  int ok = (*values = calloc(1, sizeof **values)) != NULL;
+  for (; ok && *names; names++) ok = add(*values, *names);
+  return report(ok ? SUCCESS : NO_MEMORY, NULL, error, length);
 }
 
 int drmaa_get_attribute_names(drmaa_attr_names_t **values, char *error, size_t length) {
@@ -179,35 +179,35 @@ void drmaa_release_attr_names(drmaa_attr_names_t *values) { free_list(values); }
 void drmaa_release_attr_values(drmaa_attr_values_t *values) { free_list(values); }
 void drmaa_release_job_ids(drmaa_job_ids_t *values) { free_list(values); }
 
-/* Hands in the tasks `first` to `last`; a single job has neither. */
+/* Submits a job. `tasks` is the range of a bulk job, or empty for a single job. */
 static int run(
   const drmaa_job_template_t *template, const char *tasks, list **ids, char *error, size_t length
 ) {
-  buffer question = { 0 };
-  if (!template) return told(INVALID_ARGUMENT, NULL, error, length);
+  buffer request = { 0 };
+  if (!template) return report(INVALID_ARGUMENT, NULL, error, length);
   char *here = getcwd(NULL, 0);
-  put_field(&question, "run");
-  put_field(&question, tasks);
-  put_field(&question, here ? here : "/");
+  put_field(&request, "run");
+  put_field(&request, tasks);
+  put_field(&request, here ? here : "/");
   free(here);
   for (const pair *one = template->first; one; one = one->next) {
-    put_field(&question, one->name);
-    put_field(&question, one->value);
+    put_field(&request, one->name);
+    put_field(&request, one->value);
   }
-  /* The client may have changed its variables since the session began. */
+  /* The client may have changed its environment since the session started. */
   for (char **one = environ; *one; one++) {
-    put_field(&question, "env");
-    put_field(&question, *one);
+    put_field(&request, "env");
+    put_field(&request, *one);
   }
-  return ask(&question, ids, error, length);
+  return call(&request, ids, error, length);
 }
 
 int drmaa_run_job(
-  char *id, size_t room, const drmaa_job_template_t *template, char *error, size_t length
+  char *id, size_t limit, const drmaa_job_template_t *template, char *error, size_t length
 ) {
   list *ids;
   int code = run(template, "", &ids, error, length);
-  if (code == SUCCESS) next_of(ids, id, room);
+  if (code == SUCCESS) next_of(ids, id, limit);
   free_list(ids);
   return code;
 }
@@ -223,66 +223,66 @@ int drmaa_run_bulk_jobs(
 
 int drmaa_control(const char *id, int action, char *error, size_t length) {
   static const char *const verbs[] = { "suspend", "resume", "hold", "release", "cancel" };
-  buffer question = { 0 };
-  list *answer;
-  if (!id || action < 0 || action > 4) return told(INVALID_ARGUMENT, NULL, error, length);
-  put_field(&question, verbs[action]);
-  put_field(&question, id);
-  int code = ask(&question, &answer, error, length);
-  free_list(answer);
+  buffer request = { 0 };
+  list *reply;
+  if (!id || action < 0 || action > 4) return report(INVALID_ARGUMENT, NULL, error, length);
+  put_field(&request, verbs[action]);
+  put_field(&request, id);
+  int code = call(&request, &reply, error, length);
+  free_list(reply);
   return code;
 }
 
 int drmaa_synchronize(
   const char *ids[], signed long seconds, int dispose, char *error, size_t length
 ) {
-  list question = { 0 }, *answer = NULL;
-  if (!ids) return told(INVALID_ARGUMENT, NULL, error, length);
-  int whole = add(&question, "synchronize") && add(&question, dispose ? "dispose" : "keep");
-  for (; whole && *ids; ids++) whole = add(&question, *ids);
-  int code = whole ? ask_until(&question, seconds, &answer, error, length) : NO_MEMORY;
-  free_list(answer);
-  for (int at = 0; at < question.count; at++) free(question.items[at]);
-  free(question.items);
+  list request = { 0 }, *reply = NULL;
+  if (!ids) return report(INVALID_ARGUMENT, NULL, error, length);
+  int ok = add(&request, "synchronize") && add(&request, dispose ? "dispose" : "keep");
+  for (; ok && *ids; ids++) ok = add(&request, *ids);
+  int code = ok ? call_until(&request, seconds, &reply, error, length) : NO_MEMORY;
+  free_list(reply);
+  for (int at = 0; at < request.count; at++) free(request.items[at]);
+  free(request.items);
   return code;
 }
 
-/* `stat` has the exit code or the signal in its lowest 8 bits, and above them how the job ended. */
+/* The low 8 bits of `stat` are the exit code or signal; the higher bits are status flags. */
 enum { EXITED = 1 << 8, SIGNALED = 1 << 9, ABORTED = 1 << 10, CORE_DUMPED = 1 << 11 };
 
 int drmaa_wait(
-  const char *id, char *ended, size_t room, int *stat, signed long seconds,
+  const char *id, char *ended, size_t limit, int *stat, signed long seconds,
   drmaa_attr_values_t **usage, char *error, size_t length
 ) {
   char *texts[] = { "wait", (char *) id };
-  list question = { texts, 2, 0 }, *answer;
+  list request = { texts, 2, 0 }, *reply;
   char number[16];
-  if (!id) return told(INVALID_ARGUMENT, NULL, error, length);
-  int code = ask_until(&question, seconds, &answer, error, length);
+  if (!id) return report(INVALID_ARGUMENT, NULL, error, length);
+  int code = call_until(&request, seconds, &reply, error, length);
   if (code != SUCCESS) return code;
-  if (ended) next_of(answer, ended, room);
-  else answer->next++;
-  next_of(answer, number, sizeof number);
+  if (ended) next_of(reply, ended, limit);
+  else reply->next++;
+  next_of(reply, number, sizeof number);
   if (stat) *stat = atoi(number);
-  /* The rest of the answer is the usage. */
-  if (usage) *usage = answer;
-  else free_list(answer);
+  /* The remaining fields are the resource usage. */
+  if (usage) *usage = reply;
+  else free_list(reply);
   return code;
 }
 
 int drmaa_wifexited(int *is, int stat, char *error, size_t length) {
   *is = (stat & EXITED) != 0;
-  return told(SUCCESS, NULL, error, length);
+  return report(SUCCESS, NULL, error, length);
 }
 int drmaa_wexitstatus(int *code, int stat, char *error, size_t length) {
   *code = stat & EXITED ? stat & 255 : 0;
-  return told(SUCCESS, NULL, error, length);
+  return report(SUCCESS, NULL, error, length);
 }
 int drmaa_wifsignaled(int *is, int stat, char *error, size_t length) {
   *is = (stat & SIGNALED) != 0;
-  return told(SUCCESS, NULL, error, length);
+  return report(SUCCESS, NULL, error, length);
 }
-int drmaa_wtermsig(char *name, size_t room, int stat, char *error, size_t length) {
+int drmaa_wtermsig(char *name, size_t limit, int stat, char *error, size_t length) {
 #define NAMED(signal) [signal] = #signal
   static const char *const names[256] = {
     NAMED(SIGHUP), NAMED(SIGINT), NAMED(SIGQUIT), NAMED(SIGILL), NAMED(SIGTRAP), NAMED(SIGABRT),
@@ -291,50 +291,50 @@ int drmaa_wtermsig(char *name, size_t room, int stat, char *error, size_t length
     NAMED(SIGVTALRM), NAMED(SIGPROF), NAMED(SIGPOLL), NAMED(SIGSYS)
   };
   int number = stat & SIGNALED ? stat & 255 : 0;
-  if (names[number] || number == 0) snprintf(name, room, "%s", number ? names[number] : "");
-  else snprintf(name, room, "SIG%d", number);
-  return told(SUCCESS, NULL, error, length);
+  if (names[number] || number == 0) snprintf(name, limit, "%s", number ? names[number] : "");
+  else snprintf(name, limit, "SIG%d", number);
+  return report(SUCCESS, NULL, error, length);
 }
 int drmaa_wcoredump(int *is, int stat, char *error, size_t length) {
   *is = (stat & CORE_DUMPED) != 0;
-  return told(SUCCESS, NULL, error, length);
+  return report(SUCCESS, NULL, error, length);
 }
 int drmaa_wifaborted(int *is, int stat, char *error, size_t length) {
   *is = (stat & ABORTED) != 0;
-  return told(SUCCESS, NULL, error, length);
+  return report(SUCCESS, NULL, error, length);
 }
 
 int drmaa_job_ps(const char *id, int *state, char *error, size_t length) {
-  buffer question = { 0 };
-  list *answer;
-  if (!id || !state) return told(INVALID_ARGUMENT, NULL, error, length);
-  put_field(&question, "ps");
-  put_field(&question, id);
-  int code = ask(&question, &answer, error, length);
-  if (code == SUCCESS) *state = atoi(answer->items[0]);
-  free_list(answer);
+  buffer request = { 0 };
+  list *reply;
+  if (!id || !state) return report(INVALID_ARGUMENT, NULL, error, length);
+  put_field(&request, "ps");
+  put_field(&request, id);
+  int code = call(&request, &reply, error, length);
+  if (code == SUCCESS) *state = atoi(reply->items[0]);
+  free_list(reply);
   return code;
 }
 
-const char *drmaa_strerror(int code) { return words[code < 0 || code > NO_MORE ? 1 : code]; }
+const char *drmaa_strerror(int code) { return messages[code < 0 || code > NO_MORE ? 1 : code]; }
 
-static int named(char *text, size_t room, char *error, size_t length) {
-  snprintf(text, room, "gridnode");
-  return told(SUCCESS, NULL, error, length);
+static int named(char *text, size_t limit, char *error, size_t length) {
+  snprintf(text, limit, "gridnode");
+  return report(SUCCESS, NULL, error, length);
 }
-int drmaa_get_DRM_system(char *text, size_t room, char *error, size_t length) {
-  return named(text, room, error, length);
+int drmaa_get_DRM_system(char *text, size_t limit, char *error, size_t length) {
+  return named(text, limit, error, length);
 }
-int drmaa_get_DRMAA_implementation(char *text, size_t room, char *error, size_t length) {
-  return named(text, room, error, length);
+int drmaa_get_DRMAA_implementation(char *text, size_t limit, char *error, size_t length) {
+  return named(text, limit, error, length);
 }
-int drmaa_get_contact(char *text, size_t room, char *error, size_t length) {
+int drmaa_get_contact(char *text, size_t limit, char *error, size_t length) {
   const char *site = getenv("GRIDNODE_DIR");
-  snprintf(text, room, "%s", site ? site : "");
-  return told(SUCCESS, NULL, error, length);
+  snprintf(text, limit, "%s", site ? site : "");
+  return report(SUCCESS, NULL, error, length);
 }
 int drmaa_version(unsigned int *major, unsigned int *minor, char *error, size_t length) {
   *major = 1;
   *minor = 0;
-  return told(SUCCESS, NULL, error, length);
+  return report(SUCCESS, NULL, error, length);
 }

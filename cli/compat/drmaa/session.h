@@ -1,7 +1,7 @@
 /*
- * The line between libdrmaa.so and its process `gridnode-drmaa`, and the lists and texts that go
- * over it. A question is a line with fields between tabs. The answer is one too, and begins with an
- * error number of DRMAA. Calls of several threads go one after the other.
+ * Implements the connection between libdrmaa.so and its helper process `gridnode-drmaa`, and the
+ * lists and buffers that it uses. Requests and replies are lines of tab-separated fields, and a
+ * reply starts with a DRMAA error number. Calls from multiple threads are serialized.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -22,20 +22,20 @@ enum {
   NO_MEMORY = 6, INIT_FAILED = 10, ALREADY_ACTIVE = 11, EXIT_TIMEOUT = 23, NO_MORE = 25
 };
 
-static const char *const words[] = {
-  "Success", "Internal error", "The site cannot be reached", "Not allowed", "Invalid argument",
+static const char *const messages[] = {
+  "Success", "Internal error", "The site is unreachable", "Not authorized", "Invalid argument",
   "No active session", "Out of memory", "Invalid contact string", "Invalid default contact string",
-  "No default contact string", "The session could not be started", "There is a session already",
-  "The session could not be ended", "Invalid format of an attribute", "Invalid attribute value",
-  "Conflicting attribute values", "Try again later", "The site refuses the job", "No such job",
+  "No default contact string", "Cannot start the session", "A session is already active",
+  "Cannot close the session", "Invalid attribute format", "Invalid attribute value",
+  "Conflicting attribute values", "Try again later", "The site rejected the job", "No such job",
   "The job is not suspended", "The job cannot be suspended", "The job cannot be held",
-  "The job is not held", "The time is over", "No resource usage is known", "No more elements"
+  "The job is not held", "Timed out", "No resource usage is available", "No more elements"
 };
 
-/* A growing text. `bad` is set when memory ends, and stays. */
-typedef struct { char *text; size_t length, room; int bad; } buffer;
+/* A growable string. `bad` is set permanently when an allocation fails. */
+typedef struct { char *text; size_t length, capacity; int bad; } buffer;
 
-/* A list of texts, read from the front: names, values and ids are all such lists. */
+/* A list of strings with a read cursor, used for names, values and ids. */
 typedef struct list { char **items; int count, next; } list;
 typedef list drmaa_attr_names_t, drmaa_attr_values_t, drmaa_job_ids_t;
 
@@ -47,19 +47,19 @@ static buffer unread;
 extern char **environ;
 
 static void put(buffer *to, const char *bytes, size_t length) {
-  if (to->length + length + 1 > to->room) {
-    size_t room = (to->length + length + 1) * 2;
-    char *text = to->bad ? NULL : realloc(to->text, room);
+  if (to->length + length + 1 > to->capacity) {
+    size_t capacity = (to->length + length + 1) * 2;
+    char *text = to->bad ? NULL : realloc(to->text, capacity);
     if (!text) { to->bad = 1; return; }
     to->text = text;
-    to->room = room;
+    to->capacity = capacity;
   }
   memcpy(to->text + to->length, bytes, length);
   to->length += length;
   to->text[to->length] = 0;
 }
 
-/* Tabs, line ends and % are written as %XX. */
+/* Appends a field, encoding tabs, newlines and % as %XX. */
 static void put_field(buffer *to, const char *value) {
   char code[4];
   if (to->length > 0) put(to, "\t", 1);
@@ -103,13 +103,13 @@ static int next_of(list *one, char *value, size_t length) {
   return SUCCESS;
 }
 
-static int told(int code, const char *more, char *error, size_t length) {
-  const char *text = more && *more ? more : words[code < 0 || code > NO_MORE ? 1 : code];
+static int report(int code, const char *more, char *error, size_t length) {
+  const char *text = more && *more ? more : messages[code < 0 || code > NO_MORE ? 1 : code];
   if (error && length > 0) snprintf(error, length, "%s", code == SUCCESS ? "" : text);
   return code;
 }
 
-/* Reads one line into `unread.text`; returns its length, or 0 when the process has ended. */
+/* Reads one line into `unread.text`; returns its length, or 0 if the helper has exited. */
 static size_t read_line(void) {
   char piece[4096];
   unread.length = 0;
@@ -119,31 +119,31 @@ static size_t read_line(void) {
     if (got <= 0) return 0;
     put(&unread, piece, (size_t) got);
     if (unread.bad) return 0;
-    /* An answer is one line, and nothing comes without a question. */
+    /* A reply is one line, and the helper sends nothing unsolicited. */
     if (unread.text[unread.length - 1] != '\n') continue;
     unread.text[--unread.length] = 0;
     return unread.length;
   }
 }
 
-/* Sends a question and reads its answer: an error number, and the other fields as a list. */
-static int ask(buffer *question, list **answer, char *error, size_t length) {
+/* Sends a request. Returns the reply's error number, and stores its other fields as a list. */
+static int call(buffer *request, list **reply, char *error, size_t length) {
   int code = NO_CONNECTION;
   list *fields = calloc(1, sizeof *fields);
-  *answer = NULL;
-  put(question, "\n", 1);
+  *reply = NULL;
+  put(request, "\n", 1);
   pthread_mutex_lock(&lock);
   if (line < 0) code = NO_SESSION;
-  else if (question->bad || !fields) code = NO_MEMORY;
+  else if (request->bad || !fields) code = NO_MEMORY;
   else {
     size_t sent = 0;
-    while (sent < question->length) {
-      ssize_t now = send(line, question->text + sent, question->length - sent, MSG_NOSIGNAL);
+    while (sent < request->length) {
+      ssize_t now = send(line, request->text + sent, request->length - sent, MSG_NOSIGNAL);
       if (now < 0 && errno == EINTR) continue;
       if (now <= 0) break;
       sent += (size_t) now;
     }
-    if (sent == question->length && read_line() > 0) {
+    if (sent == request->length && read_line() > 0) {
       char *rest = unread.text, *field;
       code = atoi(strsep(&rest, "\t"));
       while ((field = strsep(&rest, "\t"))) {
@@ -153,24 +153,24 @@ static int ask(buffer *question, list **answer, char *error, size_t length) {
     }
   }
   pthread_mutex_unlock(&lock);
-  free(question->text);
-  told(code, fields && fields->count > 0 ? fields->items[0] : NULL, error, length);
-  if (code == SUCCESS) *answer = fields;
+  free(request->text);
+  report(code, fields && fields->count > 0 ? fields->items[0] : NULL, error, length);
+  if (code == SUCCESS) *reply = fields;
   else free_list(fields);
   return code;
 }
 
-/* Asks until the answer is another than "not yet", or the time is over. */
-static int ask_until(
-  list *question, signed long seconds, list **answer, char *error, size_t length
+/* Repeats a request while the reply is EXIT_TIMEOUT, until the caller's timeout expires. */
+static int call_until(
+  list *request, signed long seconds, list **reply, char *error, size_t length
 ) {
   struct timespec now, pause = { 0, 100 * 1000 * 1000 };
   clock_gettime(CLOCK_MONOTONIC, &now);
   double end = (double) now.tv_sec + (double) now.tv_nsec / 1e9 + (double) seconds;
   for (;;) {
     buffer text = { 0 };
-    for (int at = 0; at < question->count; at++) put_field(&text, question->items[at]);
-    int code = ask(&text, answer, error, length);
+    for (int at = 0; at < request->count; at++) put_field(&text, request->items[at]);
+    int code = call(&text, reply, error, length);
     clock_gettime(CLOCK_MONOTONIC, &now);
     double left = end - (double) now.tv_sec - (double) now.tv_nsec / 1e9;
     if (code != EXIT_TIMEOUT || (seconds >= 0 && left <= 0)) return code;
@@ -182,7 +182,7 @@ static int ask_until(
   }
 }
 
-/* The process lies beside this library. `contact` is the directory of another site. */
+/* Starts the helper from this library's directory. `contact` overrides the data directory. */
 static pid_t start(const char *contact, int end) {
   Dl_info self;
   char path[4096], site[4096 + 16];
@@ -203,23 +203,23 @@ static pid_t start(const char *contact, int end) {
     if (!other || strncmp(environ[at], "GRIDNODE_DIR=", 13)) variables[kept++] = environ[at];
   }
   posix_spawn_file_actions_t files;
-  posix_spawnattr_t manner;
+  posix_spawnattr_t attrs;
   posix_spawn_file_actions_init(&files);
   posix_spawn_file_actions_adddup2(&files, end, 0);
   posix_spawn_file_actions_adddup2(&files, end, 1);
-  posix_spawnattr_init(&manner);
-  /* Ctrl-C is for the client alone. The process ends when its line does. */
-  posix_spawnattr_setflags(&manner, POSIX_SPAWN_SETPGROUP);
+  posix_spawnattr_init(&attrs);
+  /* Only the client receives Ctrl-C. The helper exits when the connection closes. */
+  posix_spawnattr_setflags(&attrs, POSIX_SPAWN_SETPGROUP);
   char *arguments[] = { path, NULL };
   pid_t child = 0;
-  int failed = posix_spawn(&child, path, &files, &manner, arguments, variables);
+  int failed = posix_spawn(&child, path, &files, &attrs, arguments, variables);
   posix_spawn_file_actions_destroy(&files);
-  posix_spawnattr_destroy(&manner);
+  posix_spawnattr_destroy(&attrs);
   free(variables);
   return failed ? 0 : child;
 }
 
-/* The copy of a client has no session: two that read one line would mix up the answers. */
+/* A forked child has no session, because two readers of one socket would mix up replies. */
 static void in_child(void) {
   if (line >= 0) close(line);
   line = -1;

@@ -1,6 +1,6 @@
-// Answers libdrmaa.so: one process for each session of a DRMAA client. A question is a line on the
-// standard input, with fields between tabs; the answer is a line that begins with an error number.
-// session.h has the other end.
+// Serves requests from libdrmaa.so, with one process per DRMAA client session. A request is a line
+// of tab-separated fields on standard input; the response is a line that starts with an error
+// number. The client side is in session.h.
 
 import type { NodeInfo } from '../../../node/http/api/jobs.ts'
 import { rangesValues } from '../../../protocol/base/ranges.ts'
@@ -18,17 +18,17 @@ import { DrmaaError, drmaaErrors } from './errors.ts'
 import { statOf } from './task-end.ts'
 import { readTemplate } from './template.ts'
 
-/** The ids of the session's jobs that nobody has waited for yet. */
+/** Ids of the session's jobs that have not been reaped. */
 type Open = Set<string>
-/** The ids whose end the client has collected or disposed of. The oldest are forgotten. */
+/** Ids of jobs that the client has waited for or disposed of. The oldest are evicted. */
 type Reaped = Set<string>
 const reapedMax = 1_000_000
 
-/** The tasks of a job by their numbers; that of a single job has none. */
+/** A job's tasks by task number. The key is undefined for a non-array job. */
 type Tasks = ReadonlyMap<number | undefined, readonly Line[]>
-/** Jobs that have ended as a whole. Clients wait for the tasks of an array one by one. */
-type Over = Map<string, Tasks>
-const overMax = 1_000
+/** Cache of fully finished jobs, because clients wait for array tasks one at a time. */
+type FinishedJobs = Map<string, Tasks>
+const finishedMax = 1_000
 const reportedMax = 1_000
 
 const everyJob = 'DRMAA_JOB_IDS_SESSION_ALL'
@@ -49,7 +49,7 @@ const states: Readonly<Record<LineState, number>> = {
   lost: 0x40,
 }
 
-const verbs = {
+const controlErrors = {
   suspend: drmaaErrors.suspend,
   resume: drmaaErrors.resume,
   hold: drmaaErrors.hold,
@@ -57,35 +57,35 @@ const verbs = {
   cancel: drmaaErrors.denied,
 } as const
 
-/** @param dialect that of the native specifications */
+/** @param dialect the syntax of native specifications */
 export function drmaaSession(dialect: Dialect): (context: Context) => Promise<number> {
   return async (context) => {
-    const [open, reaped, over]: [Open, Reaped, Over] = [new Set(), new Set(), new Map()]
+    const [open, reaped, over]: [Open, Reaped, FinishedJobs] = [new Set(), new Set(), new Map()]
     const reported = new Set<string>()
     for await (const line of linesOf(context)) {
       const [call = '', ...fields] = line.split('\t').map(decoded)
-      const question = { dialect, open, reaped, over, reported, call, fields }
-      const answer = await answered(() => answerTo(context, question))
-      await context.terminal.out.write(`${answer.map(encoded).join('\t')}\n`)
+      const request = { dialect, open, reaped, over, reported, call, fields }
+      const response = await toResponse(() => handleRequest(context, request))
+      await context.terminal.out.write(`${response.map(encoded).join('\t')}\n`)
     }
     return exitCodes.done
   }
 }
 
-interface Question {
+interface SessionRequest {
   readonly dialect: Dialect
   readonly open: Open
   readonly reaped: Reaped
-  readonly over: Over
-  /** The notes that this session has printed. */
+  readonly over: FinishedJobs
+  /** The warnings that this session has already printed. */
   readonly reported: Set<string>
   readonly call: string
   readonly fields: readonly string[]
 }
 
-async function answered(answer: () => Promise<readonly string[]>): Promise<readonly string[]> {
+async function toResponse(handle: () => Promise<readonly string[]>): Promise<readonly string[]> {
   try {
-    return [String(drmaaErrors.success), ...(await answer())]
+    return [String(drmaaErrors.success), ...(await handle())]
   } catch (error) {
     if (error instanceof DrmaaError) return [String(error.number), error.message]
     if (!(error instanceof CommandFailure)) throw error
@@ -102,45 +102,52 @@ async function answered(answer: () => Promise<readonly string[]>): Promise<reado
   }
 }
 
-async function answerTo(context: Context, question: Question): Promise<readonly string[]> {
-  const { open, over, call, fields } = question
+async function handleRequest(
+  context: Context,
+  request: SessionRequest,
+): Promise<readonly string[]> {
+  const { open, over, call, fields } = request
   const [first = '', ...rest] = fields
   switch (call) {
     case 'hello':
       return [(await context.client().get<NodeInfo>('/v1/info')).site]
     case 'run':
-      return run(context, question)
+      return run(context, request)
     case 'ps':
       return [String(states[stateOf(await tasksOf(context, over, [first]))])]
     case 'wait':
-      return wait(context, question, first)
+      return wait(context, request, first)
     case 'synchronize':
-      return synchronize(context, question, { isLast: first === 'dispose', ids: rest })
+      return synchronize(context, request, { isLast: first === 'dispose', ids: rest })
     default:
-      if (!Object.hasOwn(verbs, call)) {
-        throw new DrmaaError(drmaaErrors.argument, `there is no call '${call}'`)
+      if (!Object.hasOwn(controlErrors, call)) {
+        throw new DrmaaError(drmaaErrors.argument, `unknown call '${call}'`)
       }
-      return control(context, open, { verb: call as keyof typeof verbs, id: first })
+      return control(context, open, { verb: call as keyof typeof controlErrors, id: first })
   }
 }
 
 async function run(
   context: Context,
-  { dialect, open, reported, fields }: Question,
+  { dialect, open, reported, fields }: SessionRequest,
 ): Promise<readonly string[]> {
   const [tasks = '', cwd = '/', ...pairs] = fields
   const template = readTemplate({ dialect, tasks, cwd, pairs })
   const terminal = { ...context.terminal, cwd, env: template.env }
-  const asked = { ...context, terminal }
-  const { job, directives } = await readBatchScript(asked, dialect, template.native, template.made)
+  const jobContext = { ...context, terminal }
+  const { job, directives } = await readBatchScript(
+    jobContext,
+    dialect,
+    template.native,
+    template.made,
+  )
   const { inTaskDirectory, dropped } = template
   const [out, error] = [inTaskDirectory(job.streams.out), inTaskDirectory(job.streams.error)]
-  const { id } = await submitBatch(asked, { ...job, streams: { ...job.streams, out, error } })
+  const { id } = await submitBatch(jobContext, { ...job, streams: { ...job.streams, out, error } })
   const notes = [
     ...ignoredNotes(directives),
     ...dropped.map(
-      (name) =>
-        `gridnode: drmaa_v_env: '${printable(name)}' cannot be a variable, and is not sent\n`,
+      (name) => `gridnode: drmaa_v_env: invalid variable '${printable(name)}' is not exported\n`,
     ),
   ]
   for (const note of notes) {
@@ -154,22 +161,26 @@ async function run(
   return ids
 }
 
-async function wait(context: Context, question: Question, id: string): Promise<readonly string[]> {
-  const { open, reaped, over } = question
+async function wait(
+  context: Context,
+  request: SessionRequest,
+  id: string,
+): Promise<readonly string[]> {
+  const { open, reaped, over } = request
   if (reaped.has(id)) throw new DrmaaError(drmaaErrors.invalidJob, `job ${id} was already reaped`)
   const ids = id === anyJob ? [...open] : [id]
   if (ids.length === 0) throw new DrmaaError(drmaaErrors.invalidJob, 'the session has no jobs')
   const ended = (await tasksOf(context, over, ids)).find(({ lines }) =>
     lines.every(({ state }) => endedStates.has(state)),
   )
-  if (!ended) throw new DrmaaError(drmaaErrors.timeout, 'it has not ended yet')
+  if (!ended) throw new DrmaaError(drmaaErrors.timeout, 'the job has not finished yet')
   const worst = worstOf(ended.lines)
   const stat = await statOf(context, worst)
-  reap(question, ended.id)
+  reap(request, ended.id)
   return [ended.id, String(stat), ...usageOf(worst)]
 }
 
-function reap({ open, reaped }: Question, id: string): void {
+function reap({ open, reaped }: SessionRequest, id: string): void {
   open.delete(id)
   reaped.add(id)
   if (reaped.size > reapedMax) reaped.delete(reaped.values().next().value!)
@@ -177,34 +188,34 @@ function reap({ open, reaped }: Question, id: string): void {
 
 async function synchronize(
   context: Context,
-  question: Question,
+  request: SessionRequest,
   { isLast, ids }: { isLast: boolean; ids: readonly string[] },
 ): Promise<readonly string[]> {
-  const { open, over } = question
+  const { open, over } = request
   const all = ids.includes(everyJob) ? [...open] : ids
   const found = await tasksOf(context, over, all)
   if (!found.every(({ lines }) => lines.every(({ state }) => endedStates.has(state)))) {
-    throw new DrmaaError(drmaaErrors.timeout, 'they have not all ended yet')
+    throw new DrmaaError(drmaaErrors.timeout, 'not all jobs have finished yet')
   }
-  if (isLast) for (const id of all) reap(question, id)
+  if (isLast) for (const id of all) reap(request, id)
   return []
 }
 
 async function control(
   context: Context,
   open: Open,
-  { verb, id }: { verb: keyof typeof verbs; id: string },
+  { verb, id }: { verb: keyof typeof controlErrors; id: string },
 ): Promise<readonly string[]> {
   for (const one of id === everyJob ? [...open] : [id]) {
     const named = readId(one)
-    if (!named) throw new DrmaaError(drmaaErrors.invalidJob, `there is no job ${one}`)
+    if (!named) throw new DrmaaError(drmaaErrors.invalidJob, `job ${one} not found`)
     try {
       await askJob(context, named, verb)
     } catch (error) {
       if (!(error instanceof CommandFailure)) throw error
       if (error.code === 'unreachable' || error.code === 'not_found') throw error
-      // Some of all jobs may have ended already.
-      if (id !== everyJob) throw new DrmaaError(verbs[verb], error.message)
+      // When all jobs are addressed, some may have finished already.
+      if (id !== everyJob) throw new DrmaaError(controlErrors[verb], error.message)
     }
   }
   return []
@@ -215,15 +226,15 @@ interface Found {
   readonly lines: readonly Line[]
 }
 
-/** What each id stands for, asked for in one question. */
+/** Resolves each id to its lines with a single query. */
 async function tasksOf(
   context: Context,
-  over: Over,
+  over: FinishedJobs,
   ids: readonly string[],
 ): Promise<readonly Found[]> {
-  const wanted = ids.map((id) => ({ id, named: readId(id) }))
+  const requested = ids.map((id) => ({ id, named: readId(id) }))
   const jobs = new Set(
-    wanted
+    requested
       .filter(({ named }) => !named || !over.has(named.job))
       .map(({ id }) => id.replace(/[_.[].*$/, '')),
   )
@@ -236,21 +247,23 @@ async function tasksOf(
     const tasks = Map.groupBy(own, ({ row, task }) => (row.array ? task : undefined))
     byJob.set(job, tasks)
     if (own.every(({ state }) => endedStates.has(state))) over.set(job, tasks)
-    if (over.size > overMax) over.delete(over.keys().next().value!)
+    if (over.size > finishedMax) over.delete(over.keys().next().value!)
   }
-  return wanted.map(({ id, named }) => {
+  return requested.map(({ id, named }) => {
     const own = named && byJob.get(named.job)
     const task = named?.tasks?.[0]?.[0]
-    const meant =
+    const selected =
       task === undefined
         ? [...(own?.values() ?? [])].flat()
         : (own?.get(task) ?? own?.get(undefined) ?? [])
-    if (meant.length === 0) throw new DrmaaError(drmaaErrors.invalidJob, `there is no job ${id}`)
-    return { id, lines: meant }
+    if (selected.length === 0) throw new DrmaaError(drmaaErrors.invalidJob, `job ${id} not found`)
+    return { id, lines: selected }
   })
 }
 
-/** The one that tells most of a whole array: what is open stands before what has ended. */
+/**
+ * Returns the line that represents an array: an unfinished task first, then an unsuccessful one.
+ */
 function worstOf(lines: readonly Line[]): Line {
   return (
     lines.find(({ state }) => !endedStates.has(state)) ??
@@ -284,7 +297,7 @@ async function* linesOf({ terminal }: Context): AsyncGenerator<string> {
   const decoder = new TextDecoder()
   const waiting: string[] = []
   let wake = Promise.withResolvers<void>()
-  let isOver = false
+  let isClosed = false
   keyboard.onBytes(
     (bytes) => {
       const pieces = (text + decoder.decode(bytes, { stream: true })).split('\n')
@@ -293,13 +306,13 @@ async function* linesOf({ terminal }: Context): AsyncGenerator<string> {
       wake.resolve()
     },
     () => {
-      isOver = true
+      isClosed = true
       wake.resolve()
     },
   )
   while (true) {
     for (let line = waiting.shift(); line !== undefined; line = waiting.shift()) yield line
-    if (isOver) return
+    if (isClosed) return
     await wake.promise
     wake = Promise.withResolvers()
   }

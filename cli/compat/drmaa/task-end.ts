@@ -7,7 +7,7 @@ import { CommandFailure } from '../../base/failure.ts'
 import { endRecordName } from '../batch/records.ts'
 import type { Line } from '../batch/rows.ts'
 
-/** As in libdrmaa.c. The lowest 8 bits are the exit code or the signal. */
+/** Must match libdrmaa.c. The low 8 bits contain the exit code or the signal number. */
 const [exited, signaled, aborted, coreDumped] = [1 << 8, 1 << 9, 1 << 10, 1 << 11]
 const [sigkill, sigterm, signalMax] = [9, 15, 64]
 const recordBytesMax = 64
@@ -21,8 +21,8 @@ export async function statOf(context: Context, line: Line): Promise<number> {
 }
 
 /**
- * @param record what task-script.ts wrote, or ''. It writes nothing for a plain signal, because
- * SIGKILL may end the script along with the command.
+ * @param record the text that task-script.ts wrote, or ''. It writes nothing for a plain signal,
+ * because SIGKILL may kill the script along with the command.
  */
 export function failedStat(exitCode: number, record: string): number {
   if (record === 'aborted') return aborted

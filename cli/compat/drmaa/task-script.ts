@@ -1,9 +1,10 @@
 // Creates the script that runs the command of a DRMAA job. Hosts report only an exit code, which
-// cannot tell a signal from `exit 139`, or a missing command from `exit 127`. So the script waits
-// for the command and, in those cases, leaves a record among the results (see task-end.ts).
+// does not distinguish a signal from `exit 139`, or a missing command from `exit 127`. The script
+// therefore waits for the command and, in those cases, writes a record into the results (see
+// task-end.ts).
 //
-// Invariant: the script needs only the builtins of a POSIX shell, so it runs at any host. Only a
-// job with bash functions needs bash.
+// Invariant: the script uses only POSIX shell builtins, so it runs on any host. Only a job with
+// bash functions requires bash.
 
 import { dirname, relative, resolve } from 'node:path'
 import { endRecordName } from '../batch/records.ts'
@@ -15,19 +16,19 @@ export interface TaskCommand {
   readonly args: readonly string[]
   /** The absolute path in which the script starts. */
   readonly directory: string
-  /** The task's working directory, relative to `directory`; '' if it is that one. */
+  /** The task's working directory, relative to `directory`; '' if they are the same. */
   readonly subdirectory: string
-  /** Relative to the working directory; '' for none. */
+  /** The standard input file, relative to the working directory; '' for none. */
   readonly input: string
   /** The job's environment has exported bash functions, which dash would remove. */
   readonly hasFunctions: boolean
-  /** Empty for a single job. */
+  /** The task numbers; empty for a non-array job. */
   readonly tasks: readonly number[]
 }
 
 const inputsNamedMax = 1_000
 
-/** The nearest directory above the first index placeholder in an absolute path. */
+/** Returns the nearest directory above the first index placeholder in an absolute path. */
 export function aboveIndex(path: string): string {
   return path.includes(indexPlaceholder) ? aboveIndex(dirname(path)) : path
 }
@@ -55,11 +56,11 @@ gn_start() {
 ${waiting}`
 }
 
-/** dash has removed the host's function `module`, so a command that is bash defines it again. */
+/** dash drops the host's `module` function, so BASH_ENV redefines it for bash commands. */
 const moduleLine = `[ -n "\${BASH_VERSION-}\${BASH_ENV-}" ] || [ ! -r "$MODULESHOME/init/bash" ] ||
   export BASH_ENV="$MODULESHOME/init/bash"`
 
-/** After a failed `exec` bash runs no trap, but outside a subshell it can be told to continue. */
+/** bash runs no trap after a failed `exec`, but outside a subshell `execfail` lets it continue. */
 const replacing = `gn_exec() {
   [ -n "\${BASH_VERSION-}" ] || exec "$@"
   exec "$BASH" --posix -O execfail -c \\
@@ -67,10 +68,10 @@ const replacing = `gn_exec() {
 }`
 
 /**
- * The first line empties a record that came with the files of another job. `--signal=B:` signals
- * only this process, so the command replaces it. Other signals go to all processes of the task,
- * and the shells outlive them to let the command finish. A shell reports a child's death by a
- * signal on its own standard error, except for SIGINT (130) and SIGPIPE (141).
+ * The first line truncates a record left in the input files by another job. `--signal=B:` signals
+ * only this process, so the command replaces it. Other signals go to all processes of the task, and
+ * the shells survive them to let the command finish. A shell reports on its standard error that a
+ * child was killed by a signal, except for SIGINT (130) and SIGPIPE (141).
  */
 const waiting = `[ ! -e "$gn_record" ] || : >"$gn_record"
 case \${GRIDNODE_SIGNAL-} in B:*) gn_start ;; esac
@@ -103,7 +104,7 @@ function inputSteps({ input, directory, subdirectory, tasks }: TaskCommand): rea
   const isInside = path.startsWith(`${directory}/`)
   const opens = `exec <${withIndex(isInside ? relative(directory, path) : path)} || exit`
   if (isInside || !path.includes(indexPlaceholder)) return [opens]
-  // Files outside the job's directory are sent only if the script names them.
+  // Files outside the job's directory are sent only if the script references them.
   const named =
     tasks.length > inputsNamedMax
       ? [aboveIndex(path)]

@@ -1,5 +1,5 @@
-// Reads a job template of DRMAA: a command with its arguments, and attributes beside the native
-// specification, which has options of the scheduler whose commands this is.
+// Parses a DRMAA job template: the command and its arguments, the attributes, and the native
+// specification, which contains options of the emulated scheduler.
 
 import { isAbsolute, join, relative, resolve } from 'node:path'
 import { limits } from '../../../protocol/base/limits.ts'
@@ -15,28 +15,28 @@ import { DrmaaError, drmaaErrors } from './errors.ts'
 import { aboveIndex, indexPlaceholder, taskScript } from './task-script.ts'
 
 export interface Template {
-  /** Options of the dialect. */
+  /** Native options in the dialect's syntax. */
   readonly native: readonly string[]
   readonly made: MadeScript
-  /** The variables of the client when it handed the job in. */
+  /** The client's environment at submission. */
   readonly env: Readonly<Record<string, string>>
-  /** Names in `drmaa_v_env` that the job does not get. */
+  /** Variables in `drmaa_v_env` that are not exported to the job. */
   readonly dropped: readonly string[]
-  /** Moves a relative pattern for an output file into the working directory of its task. */
+  /** Resolves a relative output file pattern against the task's working directory. */
   readonly inTaskDirectory: (pattern: string) => string
 }
 
-interface Said {
+interface RawTemplate {
   readonly dialect: Dialect
-  /** `1-10:2`; '' for a single job. */
+  /** A task range such as `1-10:2`; '' for a non-array job. */
   readonly tasks: string
-  /** The client's own directory. */
+  /** The client's working directory. */
   readonly cwd: string
-  /** Names and values by turns. A vector has a pair for each value. */
+  /** Alternating names and values. A vector attribute has one pair per value. */
   readonly pairs: readonly string[]
 }
 
-/** The number of a task in a pattern for its output. */
+/** Each dialect's placeholder for the task number in an output file pattern. */
 const taskPatterns: Readonly<Record<Dialect, string>> = {
   slurm: '%a',
   pbs: '^array_index^',
@@ -45,7 +45,7 @@ const taskPatterns: Readonly<Record<Dialect, string>> = {
   lsf: '%I',
 }
 
-export function readTemplate({ dialect, tasks, cwd, pairs }: Said): Template {
+export function readTemplate({ dialect, tasks, cwd, pairs }: RawTemplate): Template {
   const given = Map.groupBy(
     pairs.flatMap((name, at) => (at % 2 === 0 ? [{ name, value: pairs[at + 1] ?? '' }] : [])),
     ({ name }) => name.replace(/^drmaa_/, ''),
@@ -57,7 +57,7 @@ export function readTemplate({ dialect, tasks, cwd, pairs }: Said): Template {
   const homeAs = (text: string): string =>
     text.replaceAll('$drmaa_hd_ph$', () => client['HOME'] ?? '/')
   const working = resolve(cwd, homeAs(one('wd')))
-  // The tasks of a bulk job share one snapshot, which has to contain the directories of them all.
+  // The tasks of a bulk job share one snapshot, which must contain all their directories.
   const directory = aboveIndex(working)
   const subdirectory = relative(directory, working)
   const path = (name: string): string =>
@@ -72,13 +72,13 @@ export function readTemplate({ dialect, tasks, cwd, pairs }: Said): Template {
   if (one('job_category') !== '') {
     throw bad(
       'drmaa_job_category',
-      'none, but options in the native specification',
+      'no category (use the native specification instead)',
       one('job_category'),
     )
   }
   const native = splitWords(one('native_specification'), { comments: false })
   if (!native) {
-    throw bad('drmaa_native_specification', 'closed quotes', one('native_specification'))
+    throw bad('drmaa_native_specification', 'balanced quotes', one('native_specification'))
   }
   const [out, error] = ['output_path', 'error_path'].map((name) => patternOf(dialect, path(name)))
   const options: JobOptions = {
@@ -113,7 +113,10 @@ export function readTemplate({ dialect, tasks, cwd, pairs }: Said): Template {
   return { native, env, dropped, inTaskDirectory, made: { script, command, options } }
 }
 
-/** Grid Engine's own library passes `$JOB_ID` and the like on to the scheduler, too. */
+/**
+ * Converts a path to an output pattern. As in Grid Engine's own library, `$JOB_ID` and similar
+ * variables are passed through for that dialect.
+ */
 function patternOf(dialect: Dialect, path: string): string {
   return path
     .split(indexPlaceholder)
@@ -129,7 +132,7 @@ function readAddresses(all: readonly string[]): JobOptions {
   const addresses = all.filter((address) => address !== '')
   if (addresses.length === 0) return {}
   const options = addresses.every(mailUser) && mailUser(addresses.join(','))
-  if (!options) throw bad('drmaa_v_email', 'a short list of mail addresses', addresses.join(' '))
+  if (!options) throw bad('drmaa_v_email', 'a short list of email addresses', addresses.join(' '))
   return { notify: ['end'], ...options }
 }
 
@@ -139,7 +142,7 @@ function readTasks(text: string): readonly number[] {
   if (!(first >= 1 && step >= 1 && count >= 1 && count <= limits.tasksPerJob)) {
     throw new DrmaaError(
       drmaaErrors.argument,
-      `expected 1 to ${limits.tasksPerJob} tasks with numbers from 1 on, got ${text}`,
+      `expected 1 to ${limits.tasksPerJob} tasks, numbered from 1 upward, got ${text}`,
     )
   }
   return Array.from({ length: count }, (_, at) => first + at * step)
@@ -151,7 +154,7 @@ const instantForm = new RegExp(
     String.raw`(?: *([-+])(0?\d|1[0-4]):([0-5]\d))?$`,
 )
 
-/** `[[[[CC]YY/]MM/]DD] hh:mm[:ss] [{-|+}UU:uu]`; without an offset it is local time. */
+/** Parses `[[[[CC]YY/]MM/]DD] hh:mm[:ss] [{-|+}UU:uu]`. Without an offset, the time is local. */
 function readInstant(name: string, text: string): BeginOption {
   const match = instantForm.exec(text.trim())
   if (!match) throw bad(name, 'a time such as 2026/11/30 18:00', text)

@@ -1,5 +1,5 @@
-// The commands of Grid Engine: `qsub`, `qstat`, `qacct`, `qdel`, `qhold`, `qrls`, `qalter`, `qmod`,
-// `qconf` and `qselect`, in the form that their callers read.
+// Emulates the Grid Engine commands `qsub`, `qstat`, `qacct`, `qdel`, `qhold`, `qrls`, `qalter`,
+// `qmod`, `qconf` and `qselect`, with the output formats that their callers parse.
 
 import type { NodeInfo, OfferRow } from '../../../node/http/api/jobs.ts'
 import { formatRanges } from '../../../protocol/base/ranges.ts'
@@ -51,7 +51,7 @@ export async function qsub(context: Context, args: readonly string[]): Promise<n
   return code
 }
 
-/** `1-9:2` */
+/** Formats task ranges as `1-9:2`. */
 function stepped(tasks: readonly (readonly [number, number])[]): string {
   const [first, second] = tasks
   if (!first) return '1-1:1'
@@ -97,29 +97,30 @@ const qstatOptions = [
 ]
 
 export async function qstat(context: Context, args: readonly string[]): Promise<number> {
-  // -j takes a list of ids, or none.
+  // -j takes an optional list of ids.
   const at = args.indexOf('-j')
   const rest = at < 0 ? args : args.filter((_, index) => index < at || index > at + 1)
-  const asked = getopt(rest, { command: 'qstat', options: qstatOptions, words: true })
-  const refusedOption = ['F', 'l', 'pe'].find((name) => asked.has(name))
-  if (refusedOption) throw badUsage('qstat', `-${refusedOption} is not answered by gridnode`)
-  if (asked.value('g') === 'c') throw badUsage('qstat', '-g c is not answered; gridnode offers is')
-  if (at >= 0 && asked.has('xml')) throw badUsage('qstat', '-xml goes with a list, not with -j')
+  const parsed = getopt(rest, { command: 'qstat', options: qstatOptions, words: true })
+  const unsupported = ['F', 'l', 'pe'].find((name) => parsed.has(name))
+  if (unsupported) throw badUsage('qstat', `-${unsupported} is not supported by gridnode`)
+  if (parsed.value('g') === 'c')
+    throw badUsage('qstat', "-g c is not supported; use 'gridnode offers'")
+  if (at >= 0 && parsed.has('xml')) throw badUsage('qstat', '-xml cannot be combined with -j')
   if (at >= 0) return showJobs(context, await namedIds(context, splitIds([args[at + 1] ?? ''])))
-  const users = asked.values('u').flatMap((text) => text.split(','))
+  const users = parsed.values('u').flatMap((text) => text.split(','))
   if (users.length === 0) users.push(userName(context.terminal))
-  const everybody = users.includes('*')
-  const kinds = asked.value('s') ?? 'prs'
+  const allUsers = users.includes('*')
+  const kinds = parsed.value('s') ?? 'prs'
   const { lines } = await findLines(context, { state: kinds.includes('z') ? 'all' : 'open' })
   const shown = lines.filter(
-    (line) => (everybody || users.includes(line.row.user)) && isOfKind(line, kinds),
+    (line) => (allUsers || users.includes(line.row.user)) && isOfKind(line, kinds),
   )
-  if (asked.has('xml')) await context.terminal.out.write(xmlOf(shown))
+  if (parsed.has('xml')) await context.terminal.out.write(xmlOf(shown))
   else if (shown.length > 0) await context.terminal.out.write(table(shown))
   return exitCodes.done
 }
 
-/** `p`ending, `r`unning, `s`uspended, `h`eld, `z` ended, `a`ll. */
+/** Applies the `-s` filter: `p`ending, `r`unning, `s`uspended, `h`eld, `z` finished, `a`ll. */
 function isOfKind({ state }: Line, kinds: string): boolean {
   if (endedStates.has(state)) return kinds.includes('z')
   const is = (letter: string): boolean => kinds.includes(letter) || kinds.includes('a')
@@ -153,7 +154,7 @@ function table(lines: readonly Line[]): string {
   return `${[head, '-'.repeat(head.length), ...rows].join('\n')}\n`
 }
 
-/** Running jobs are in `queue_info`, waiting ones in `job_info`. */
+/** Formats `qstat -xml` output. Running jobs are in `queue_info`, pending jobs in `job_info`. */
 function xmlOf(lines: readonly Line[]): string {
   const element = (name: string, text: string): string =>
     `      <${name}>${escaped(text)}</${name}>\n`
@@ -192,7 +193,7 @@ function word(text: string, width: number): string {
   return text.replace(/\s+/g, '_').slice(0, width).padEnd(width)
 }
 
-/** `11/20/2026 18:00:00`, local time. */
+/** Formats a time as `11/20/2026 18:00:00`, in the local time zone. */
 function instant(epochMs: number): string {
   const at = new Date(epochMs)
   return (
@@ -201,7 +202,7 @@ function instant(epochMs: number): string {
   )
 }
 
-/** Shows jobs that have not ended. Ended ones are in qacct. */
+/** Implements `qstat -j` for unfinished jobs. qacct shows finished jobs. */
 async function showJobs(context: Context, ids: readonly string[]): Promise<number> {
   const { lines } = await findLines(context, {
     ...(ids.length > 0 && { ids }),
@@ -209,9 +210,9 @@ async function showJobs(context: Context, ids: readonly string[]): Promise<numbe
   })
   const open = lines.filter(({ state }) => !endedStates.has(state))
   const byJob = Map.groupBy(open, ({ id }) => id)
-  const gone = ids.filter((id) => !byJob.has(id.replace(/\..*/, '')))
-  if (gone.length > 0) {
-    throw new CommandFailure(1, 'not_found', `Following jobs do not exist: \n${gone.join(', ')}`)
+  const missing = ids.filter((id) => !byJob.has(id.replace(/\..*/, '')))
+  if (missing.length > 0) {
+    throw new CommandFailure(1, 'not_found', `Following jobs do not exist: \n${missing.join(', ')}`)
   }
   const now = context.terminal.nowEpochMs()
   for (const [id, own] of byJob) {
@@ -251,14 +252,14 @@ async function showJobs(context: Context, ids: readonly string[]): Promise<numbe
 }
 
 export async function qacct(context: Context, args: readonly string[]): Promise<number> {
-  const asked = getopt(args, { command: 'qacct', options: ['j - =', 't - ='], words: true })
-  const [id, ...others] = splitIds(asked.values('j'))
+  const parsed = getopt(args, { command: 'qacct', options: ['j - =', 't - ='], words: true })
+  const [id, ...others] = splitIds(parsed.values('j'))
   if (id === undefined || others.length > 0) {
-    throw badUsage('qacct', 'expected -j and one job, by its id or its name')
+    throw badUsage('qacct', 'expected -j with one job id or name')
   }
   const ids = await namedIds(context, [id], 'all')
   const { lines } = await findLines(context, {
-    ids: ids.map((one) => withTasks(one, asked.value('t'))),
+    ids: ids.map((one) => withTasks(one, parsed.value('t'))),
     state: 'all',
   })
   const ended = lines.filter((line) => endedStates.has(line.state))
@@ -318,7 +319,7 @@ function account(line: Line): string {
     .join('')}`
 }
 
-function asksOf(command: string, verb: Asks['verb'], done: Asks['done'] & {}): Asks {
+function controlRequest(command: string, verb: Asks['verb'], done: Asks['done'] & {}): Asks {
   return {
     command,
     verb,
@@ -329,36 +330,42 @@ function asksOf(command: string, verb: Asks['verb'], done: Asks['done'] & {}): A
 }
 
 export async function qdel(context: Context, args: readonly string[]): Promise<number> {
-  const asked = getopt(args, { command: 'qdel', options: ['f -', ...chooseOptions], words: true })
+  const parsed = getopt(args, {
+    command: 'qdel',
+    options: ['f -', ...selectionOptions],
+    words: true,
+  })
   const user = userName(context.terminal)
   return askEach(
     context,
-    await meantBy(context, 'qdel', asked),
-    asksOf('qdel', 'cancel', (id) => `${user} has registered the job ${id} for deletion`),
+    await selectedIds(context, 'qdel', parsed),
+    controlRequest('qdel', 'cancel', (id) => `${user} has registered the job ${id} for deletion`),
   )
 }
 
-const chooseOptions = ['u - =', 't - =']
+const selectionOptions = ['u - =', 't - =']
 
-/** All jobs of a user, or the named jobs or tasks. */
-async function meantBy(
+/**
+ * Returns the ids selected by the arguments: all jobs of a user, or the specified jobs or tasks.
+ */
+async function selectedIds(
   context: Context,
   command: string,
-  asked: Parsed,
+  parsed: Parsed,
 ): Promise<readonly string[]> {
-  const words = splitIds(asked.operands)
-  if (words.length === 0 && !asked.has('u')) {
-    throw badUsage(command, 'expected the id or the name of a job')
+  const words = splitIds(parsed.operands)
+  if (words.length === 0 && !parsed.has('u')) {
+    throw badUsage(command, 'expected a job id or name')
   }
-  const users = asked.values('u').flatMap((text) => text.split(','))
+  const users = parsed.values('u').flatMap((text) => text.split(','))
   const ids = await namedIds(context, words)
-  if (users.length === 0) return ids.map((id) => withTasks(id, asked.value('t')))
+  if (users.length === 0) return ids.map((id) => withTasks(id, parsed.value('t')))
   const { lines } = await findLines(context, { ...(ids.length > 0 && { ids }), state: 'open' })
   return [
     ...new Set(
       lines
         .filter(({ row }) => users.includes('*') || users.includes(row.user))
-        .map(({ id }) => withTasks(id, asked.value('t'))),
+        .map(({ id }) => withTasks(id, parsed.value('t'))),
     ),
   ]
 }
@@ -366,16 +373,16 @@ async function meantBy(
 export function qholdOf(verb: 'hold' | 'release') {
   return async (context: Context, args: readonly string[]): Promise<number> => {
     const command = verb === 'hold' ? 'qhold' : 'qrls'
-    const asked = getopt(args, { command, options: ['h - =', ...chooseOptions], words: true })
+    const parsed = getopt(args, { command, options: ['h - =', ...selectionOptions], words: true })
     return askEach(
       context,
-      await meantBy(context, command, asked),
-      asksOf(command, verb, (id) => `modified hold of job ${id}`),
+      await selectedIds(context, command, parsed),
+      controlRequest(command, verb, (id) => `modified hold of job ${id}`),
     )
   }
 }
 
-/** `-sj`, `-usj` and `-rj`: suspends, resumes and requeues jobs. */
+/** Suspends (`-sj`), resumes (`-usj`) or requeues (`-rj`) jobs. */
 export async function qmod(context: Context, args: readonly string[]): Promise<number> {
   const [option = '', ...words] = args
   const verb = { '-sj': 'suspend', '-usj': 'resume', '-rj': 'requeue' }[option] as
@@ -383,11 +390,12 @@ export async function qmod(context: Context, args: readonly string[]): Promise<n
     | 'resume'
     | 'requeue'
     | undefined
-  if (!verb) throw badUsage('qmod', `'${option}' is not done by gridnode; -sj, -usj and -rj are`)
+  if (!verb)
+    throw badUsage('qmod', `'${option}' is not supported by gridnode; use -sj, -usj or -rj`)
   return askEach(
     context,
     await namedIds(context, splitIds(words)),
-    asksOf('qmod', verb, (id) => `job ${id}: ${verb}`),
+    controlRequest('qmod', verb, (id) => `job ${id}: ${verb}`),
   )
 }
 
@@ -399,8 +407,8 @@ export async function qalter(context: Context, args: readonly string[]): Promise
   const change = changeOf('qalter', options, context.terminal.nowEpochMs())
   let worst = 0
   if (Object.keys(change).length > 0) {
-    const asks = asksOf('qalter', 'alter', (id) => `modified job ${id}`)
-    worst = await askEach(context, ids, { ...asks, wish: { change } })
+    const request = controlRequest('qalter', 'alter', (id) => `modified job ${id}`)
+    worst = await askEach(context, ids, { ...request, wish: { change } })
   }
   if (options.hold === undefined) return worst
   const verb = options.hold ? 'hold' : 'release'
@@ -409,13 +417,13 @@ export async function qalter(context: Context, args: readonly string[]): Promise
     await askEach(
       context,
       ids,
-      asksOf('qalter', verb, (id) => `modified hold of job ${id}`),
+      controlRequest('qalter', verb, (id) => `modified hold of job ${id}`),
     ),
   )
 }
 
 /**
- * Shows settings that callers ask for before a submission: queues, parallel environments, hosts.
+ * Shows the settings that callers query before submitting: queues, parallel environments, hosts.
  */
 export async function qconf(context: Context, args: readonly string[]): Promise<number> {
   const [option = '', name = ''] = args
@@ -447,8 +455,7 @@ export async function qconf(context: Context, args: readonly string[]): Promise<
     default:
       throw badUsage(
         'qconf',
-        `'${option}' is not answered by gridnode; -sql, -spl, -sp, -ss, ` +
-          '-sh, -sel and -sss are',
+        `'${option}' is not supported by gridnode; use -sql, -spl, -sp, -ss, -sh, -sel or -sss`,
       )
   }
 }

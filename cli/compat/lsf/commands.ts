@@ -1,5 +1,5 @@
-// `bsub`, `bkill`, `bstop`, `bresume`, and the commands about LSF itself: `bparams`, `bqueues`,
-// `bhosts`, `lshosts` and `lsid`.
+// Emulates the LSF commands `bsub`, `bkill`, `bstop` and `bresume`, and the cluster queries
+// `bparams`, `bqueues`, `bhosts`, `lshosts` and `lsid`.
 
 import { readFileSync, statSync } from 'node:fs'
 import { resolve } from 'node:path'
@@ -20,107 +20,114 @@ import { isNamed, refuseGroups, unknownCode } from './jobs.ts'
 export async function bsub(context: Context, args: readonly string[]): Promise<number> {
   const { job, directives } = await readBatchScript(context, 'lsf', args)
   const { out, err, env } = context.terminal
-  await hintOfScript(context, directives.operands[0])
+  await warnIfScript(context, directives.operands[0])
   const { id } = await submitBatch(context, job)
   const { queue } = directives.options
-  const told = env['BSUB_STDERR'] === undefined ? out : err
-  const tell = async (text: string): Promise<void> => {
-    if (env['BSUB_QUIET'] === undefined) await told.write(text)
+  const stream = env['BSUB_STDERR'] === undefined ? out : err
+  const print = async (text: string): Promise<void> => {
+    if (env['BSUB_QUIET'] === undefined) await stream.write(text)
   }
-  await tell(
+  await print(
     queue === undefined
       ? `Job <${id}> is submitted to default queue <${lsfQueue}>.\n`
       : `Job <${id}> is submitted to queue <${queue}>.\n`,
   )
   if (!directives.switches.wait) return exitCodes.done
-  await tell('<<Waiting for dispatch ...>>\n')
-  let said = false
+  await print('<<Waiting for dispatch ...>>\n')
+  let startReported = false
   const code = await waitForJob(context, id, async (lines) => {
     const site = lines.find((line) => line.site !== '')?.site
-    if (said || site === undefined) return
-    said = true
-    await tell(`<<Starting on ${site}>>\n`)
+    if (startReported || site === undefined) return
+    startReported = true
+    await print(`<<Starting on ${site}>>\n`)
   })
   if (env['BSUB_QUIET2'] === undefined) await out.write('<<Job is finished>>\n')
   return code
 }
 
-/** Warns that `bsub FILE` runs FILE as a command, which is seldom meant for a job script. */
-async function hintOfScript({ terminal }: Context, word: string | undefined): Promise<void> {
+/** Warns that `bsub FILE` runs FILE as a command, which is rarely intended for a job script. */
+async function warnIfScript({ terminal }: Context, word: string | undefined): Promise<void> {
   const path = resolve(terminal.cwd, word ?? '')
   const status = word === undefined ? undefined : statSync(path, { throwIfNoEntry: false })
   if (!status?.isFile() || status.size > limits.scriptBytes) return
   const isScript = /^\s*#\s*BSUB\s*-/m.test(readFileSync(path, 'latin1'))
   const isProgram = (status.mode & 0o111) !== 0
   if (isProgram && !isScript) return
-  const what = isScript ? 'its #BSUB lines are not read' : 'it is not executable'
+  const what = isScript ? 'its #BSUB lines are ignored' : 'it is not executable'
   await terminal.err.write(
-    `bsub: ${word} is run as a command, and ${what}; ` + `'bsub < ${word}' hands in a job script\n`,
+    `bsub: ${word} is run as a command, and ${what}; use 'bsub < ${word}' to submit a job script\n`,
   )
 }
 
-function asksOf(command: string, verb: Asks['verb'], does: string): Asks {
+function controlRequest(command: string, verb: Asks['verb'], action: string): Asks {
   return {
     command,
     verb,
     unknownCode,
     unknown: (text) => `Job <${text}>: No matching job found`,
-    done: (text) => `Job <${text}> is being ${does}`,
+    done: (text) => `Job <${text}> is being ${action}`,
   }
 }
 
 /**
- * The named jobs. With an option that chooses, the last of one's own that fits; with `0`, all that
- * fit.
+ * Returns the ids that the arguments select. With only a filter option, this is the user's most
+ * recent matching job; with the id `0`, it is all matching jobs.
  */
-async function meantBy(
+async function selectedIds(
   context: Context,
   command: string,
-  asked: Parsed,
+  parsed: Parsed,
 ): Promise<readonly string[]> {
-  const named = asked.operands.filter((word) => word !== '0')
+  const named = parsed.operands.filter((word) => word !== '0')
   if (named.length > 0) return named
-  refuseGroups(command, asked)
-  if (asked.operands.length === 0 && !['J', 'u', 'q', 'm'].some(asked.has)) {
-    throw badUsage(command, 'Job ID is not specified; 0 stands for all of your jobs')
+  refuseGroups(command, parsed)
+  if (parsed.operands.length === 0 && !['J', 'u', 'q', 'm'].some(parsed.has)) {
+    throw badUsage(command, 'Job ID is not specified; use 0 for all of your jobs')
   }
-  const [name, tasks] = asked.value('J')?.replace(/\]$/, '').split('[') ?? []
+  const [name, tasks] = parsed.value('J')?.replace(/\]$/, '').split('[') ?? []
   const { lines } = await findLines(context, { state: 'open' })
-  const fitting = lines.filter(
+  const matching = lines.filter(
     (line) =>
-      (asked.has('u') ? asked.value('u') === line.row.user : line.record !== undefined) &&
+      (parsed.has('u') ? parsed.value('u') === line.row.user : line.record !== undefined) &&
       isNamed(line, name) &&
-      (!asked.has('m') || line.site === asked.value('m')) &&
-      (!asked.has('q') || (line.row.queue || lsfQueue) === asked.value('q')),
+      (!parsed.has('m') || line.site === parsed.value('m')) &&
+      (!parsed.has('q') || (line.row.queue || lsfQueue) === parsed.value('q')),
   )
-  const [last] = fitting.toSorted((a, b) => b.row.submittedEpochMs - a.row.submittedEpochMs)
-  const meant = asked.operands.length > 0 ? fitting : fitting.filter(({ id }) => id === last?.id)
-  return [...new Set(meant.map(({ id }) => withTasks(id, tasks)))]
+  const [last] = matching.toSorted((a, b) => b.row.submittedEpochMs - a.row.submittedEpochMs)
+  const selected =
+    parsed.operands.length > 0 ? matching : matching.filter(({ id }) => id === last?.id)
+  return [...new Set(selected.map(({ id }) => withTasks(id, tasks)))]
 }
 
-const chooseOptions = ['J - =', 'u - =', 'q - =', 'm - =', 'g - =']
+const selectionOptions = ['J - =', 'u - =', 'q - =', 'm - =', 'g - =']
 
 export async function bkill(context: Context, args: readonly string[]): Promise<number> {
-  const asked = getopt(args, {
+  const parsed = getopt(args, {
     command: 'bkill',
     words: true,
-    options: [...chooseOptions, 's - =', 'd -', 'r -', 'b -', 'l -'],
+    options: [...selectionOptions, 's - =', 'd -', 'r -', 'b -', 'l -'],
   })
-  const ids = await meantBy(context, 'bkill', asked)
-  const name = asked.value('s')?.replace(/^SIG/, '')
+  const ids = await selectedIds(context, 'bkill', parsed)
+  const name = parsed.value('s')?.replace(/^SIG/, '')
   if (name === undefined || name === 'KILL' || name === '9') {
-    return askEach(context, ids, asksOf('bkill', 'cancel', 'terminated'))
+    return askEach(context, ids, controlRequest('bkill', 'cancel', 'terminated'))
   }
-  const asks = asksOf('bkill', 'signal', 'signaled')
-  return askEach(context, ids, { ...asks, wish: { signal: signalOf('bkill', name) } })
+  const request = controlRequest('bkill', 'signal', 'signaled')
+  return askEach(context, ids, { ...request, wish: { signal: signalOf('bkill', name) } })
 }
 
-/** Holds waiting jobs, and suspends running ones. */
+/**
+ * Creates `bstop`, which holds pending jobs and suspends running ones, or its inverse `bresume`.
+ */
 export function bstopOf(stop: boolean) {
   return async (context: Context, args: readonly string[]): Promise<number> => {
     const command = stop ? 'bstop' : 'bresume'
-    const asked = getopt(args, { command, words: true, options: [...chooseOptions, 'a -', 'd -'] })
-    const ids = await meantBy(context, command, asked)
+    const parsed = getopt(args, {
+      command,
+      words: true,
+      options: [...selectionOptions, 'a -', 'd -'],
+    })
+    const ids = await selectedIds(context, command, parsed)
     const { lines } = await findLines(context, { ids, state: 'open' })
     let worst = 0
     for (const id of ids) {
@@ -130,7 +137,7 @@ export function bstopOf(stop: boolean) {
       const verb = stop ? (placed ? 'suspend' : 'hold') : placed ? 'resume' : 'release'
       worst = Math.max(
         worst,
-        await askEach(context, [id], asksOf(command, verb, stop ? 'stopped' : 'resumed')),
+        await askEach(context, [id], controlRequest(command, verb, stop ? 'stopped' : 'resumed')),
       )
     }
     return worst
@@ -138,9 +145,9 @@ export function bstopOf(stop: boolean) {
 }
 
 export async function bparams(context: Context, args: readonly string[]): Promise<number> {
-  const asked = getopt(args, { command: 'bparams', words: true, options: ['a -', 'l -'] })
+  const parsed = getopt(args, { command: 'bparams', words: true, options: ['a -', 'l -'] })
   const rows =
-    asked.has('a') || asked.has('l')
+    parsed.has('a') || parsed.has('l')
       ? [
           ['DEFAULT_QUEUE', lsfQueue],
           ['CLEAN_PERIOD', '3600'],
@@ -168,13 +175,17 @@ export async function bqueues(context: Context, args: readonly string[]): Promis
 }
 
 export async function bhosts(context: Context, args: readonly string[]): Promise<number> {
-  const asked = getopt(args, { command: 'bhosts', words: true, options: ['l -', 'w -', 'X -'] })
+  const parsed = getopt(args, { command: 'bhosts', words: true, options: ['l -', 'w -', 'X -'] })
   const offers = await context.client().get<readonly OfferRow[]>('/v1/offers')
   const rows = offers.filter(
-    ({ site }) => asked.operands.length === 0 || asked.operands.includes(site),
+    ({ site }) => parsed.operands.length === 0 || parsed.operands.includes(site),
   )
   if (rows.length === 0) {
-    throw new CommandFailure(unknownCode, 'not_found', `${asked.operands.join(' ')}: Bad host name`)
+    throw new CommandFailure(
+      unknownCode,
+      'not_found',
+      `${parsed.operands.join(' ')}: Bad host name`,
+    )
   }
   const head = 'HOST_NAME          STATUS       JL/U    MAX  NJOBS    RUN  SSUSP  USUSP    RSV \n'
   await context.terminal.out.write(
@@ -193,15 +204,19 @@ export async function bhosts(context: Context, args: readonly string[]): Promise
   return exitCodes.done
 }
 
-/** The properties of each site. bhosts shows how busy it is. */
+/** Shows the static resources of each site. bhosts shows the load. */
 export async function lshosts(context: Context, args: readonly string[]): Promise<number> {
-  const asked = getopt(args, { command: 'lshosts', words: true, options: ['w -', 'l -', 'T -'] })
+  const parsed = getopt(args, { command: 'lshosts', words: true, options: ['w -', 'l -', 'T -'] })
   const offers = await context.client().get<readonly OfferRow[]>('/v1/offers')
   const rows = offers.filter(
-    ({ site }) => asked.operands.length === 0 || asked.operands.includes(site),
+    ({ site }) => parsed.operands.length === 0 || parsed.operands.includes(site),
   )
   if (rows.length === 0) {
-    throw new CommandFailure(unknownCode, 'not_found', `${asked.operands.join(' ')}: Bad host name`)
+    throw new CommandFailure(
+      unknownCode,
+      'not_found',
+      `${parsed.operands.join(' ')}: Bad host name`,
+    )
   }
   const head = 'HOST_NAME      type    model  cpuf ncpus maxmem maxswp server RESOURCES\n'
   await context.terminal.out.write(
@@ -217,7 +232,7 @@ export async function lshosts(context: Context, args: readonly string[]): Promis
   return exitCodes.done
 }
 
-/** Prints a version, from which callers learn whether bjobs can print JSON. */
+/** Prints the version, which callers use to detect whether bjobs supports JSON. */
 export async function lsid(context: Context): Promise<number> {
   const { site, federationName } = await context.client().get<NodeInfo>('/v1/info')
   await context.terminal.out.write(

@@ -1,5 +1,5 @@
-// The fields of a job in bjobs, in one table: the name for `-o`, its heading, its width in the
-// default format, and the value.
+// Defines the job fields of bjobs: the name for `-o`, the heading, the default width, and the
+// value.
 
 import { elapsedSeconds, type Line, type LineState } from '../batch/rows.ts'
 import { streamFiles } from '../batch/stream-files.ts'
@@ -7,7 +7,7 @@ import { two } from '../batch/value-text.ts'
 
 export interface LsfField {
   readonly name: string
-  /** Its other name. */
+  /** Alternative field name. */
   readonly alias?: string
   readonly title: string
   readonly width: number
@@ -38,7 +38,7 @@ export function lsfStat({ state }: Line): string {
   return stats[state]
 }
 
-/** Empty for a job that has not ended, or has ended well. */
+/** Returns the exit code, or '' for a job that is unfinished or has succeeded. */
 export function lsfExit({ state, exitCode }: Line): string {
   switch (state) {
     case 'failed':
@@ -158,8 +158,8 @@ function field(
 }
 
 export function findLsfField(name: string): LsfField | undefined {
-  const wanted = name.toLowerCase()
-  return lsfFields.find((one) => one.name === wanted || one.alias === wanted)
+  const lowerName = name.toLowerCase()
+  return lsfFields.find((one) => one.name === lowerName || one.alias === lowerName)
 }
 
 function directory({ record, row }: Line): string {
@@ -170,7 +170,7 @@ function file({ record, row, task }: Line, which: 'out' | 'error'): string {
   return record ? streamFiles(record, row, task ?? 0)[which] : ''
 }
 
-/** `Nov 20 18:00`, local time. */
+/** Formats a time as `Nov 20 18:00`, in the local time zone. */
 export function lsfTime(epochMs: number | undefined): string {
   if (epochMs === undefined) return ''
   const at = new Date(epochMs)

@@ -1,4 +1,4 @@
-// `bjobs`, `bhist` and `bacct`: show jobs in the form that callers of LSF read.
+// Emulates `bjobs`, `bhist` and `bacct`, with the output formats that LSF clients parse.
 
 import type { NodeInfo } from '../../../node/http/api/jobs.ts'
 import { likeName } from '../../../protocol/base/name-pattern.ts'
@@ -58,42 +58,43 @@ const bjobsOptions = [
 ]
 
 export async function bjobs(context: Context, args: readonly string[]): Promise<number> {
-  const asked = getopt(args, {
+  const parsed = getopt(args, {
     command: 'bjobs',
     options: bjobsOptions,
     words: true,
     joined: true,
   })
   const { out, err } = context.terminal
-  const ids = asked.operands.filter((word) => word !== '0')
-  refuseGroups('bjobs', asked)
+  const ids = parsed.operands.filter((word) => word !== '0')
+  refuseGroups('bjobs', parsed)
   const found = await findLines(context, {
     ...(ids.length > 0 && { ids }),
-    state: asked.has('a') || asked.has('d') ? 'all' : 'open',
+    state: parsed.has('a') || parsed.has('d') ? 'all' : 'open',
   })
   const { unknown } = found
-  const lines = asked.has('A') ? found.lines : eachTask(found.lines)
-  const owner = asked.value('u') ?? (ids.length > 0 ? 'all' : userName(context.terminal))
+  const lines = parsed.has('A') ? found.lines : eachTask(found.lines)
+  const owner = parsed.value('u') ?? (ids.length > 0 ? 'all' : userName(context.terminal))
   const shown = lines.filter(
-    (line) => (owner === 'all' || line.row.user === owner) && isAsked(line, asked, ids.length > 0),
+    (line) =>
+      (owner === 'all' || line.row.user === owner) && matchesFilters(line, parsed, ids.length > 0),
   )
   const { site: home } = await context.client().get<NodeInfo>('/v1/info')
   const view: LsfView = { home, nowEpochMs: context.terminal.nowEpochMs() }
-  const format = formatAsked(context, asked)
-  if (asked.has('json')) {
+  const format = requestedFormat(context, parsed)
+  if (parsed.has('json')) {
     await out.write(jsonOf(shown, unknown, { format, view }))
     return unknown.length > 0 && shown.length === 0 ? unknownCode : exitCodes.done
   }
-  if (asked.has('l')) await out.write(shown.map((line) => longText(line, view)).join(''))
-  else if (shown.length > 0) await out.write(tableOf(shown, asked, { format, view }))
+  if (parsed.has('l')) await out.write(shown.map((line) => longText(line, view)).join(''))
+  else if (shown.length > 0) await out.write(tableOf(shown, parsed, { format, view }))
   for (const id of unknown) await err.write(`Job <${id}> is not found\n`)
   if (shown.length === 0 && unknown.length === 0) {
-    await err.write(asked.has('a') ? 'No job found\n' : 'No unfinished job found\n')
+    await err.write(parsed.has('a') ? 'No job found\n' : 'No unfinished job found\n')
   }
   return unknown.length > 0 ? unknownCode : exitCodes.done
 }
 
-/** For a task of an array, the name may have its number: `align[3]`. */
+/** Matches a job name pattern, which may include array task numbers: `align[3]`. */
 export function isNamed({ row, task }: Line, name: string | undefined): boolean {
   if (name === undefined) return true
   const match = /^([^[]*)\[([^\]]*)\]$/.exec(name)
@@ -102,12 +103,12 @@ export function isNamed({ row, task }: Line, name: string | undefined): boolean 
   return likeName(match[1]!, row.name) && task !== undefined && rangesHave(tasks, task)
 }
 
-export function refuseGroups(command: string, asked: Parsed): void {
-  const found = ['g', 'G'].find(asked.has)
-  if (found) throw badUsage(command, `-${found}: jobs have no groups here`)
+export function refuseGroups(command: string, parsed: Parsed): void {
+  const found = ['g', 'G'].find(parsed.has)
+  if (found) throw badUsage(command, `-${found}: groups are not supported`)
 }
 
-function isAsked(line: Line, asked: Parsed, named: boolean): boolean {
+function matchesFilters(line: Line, parsed: Parsed, named: boolean): boolean {
   const ended = endedStates.has(line.state)
   const stat = lsfStat(line)
   const filters: readonly (readonly [string, boolean])[] = [
@@ -116,19 +117,19 @@ function isAsked(line: Line, asked: Parsed, named: boolean): boolean {
     ['d', ended],
     ['s', stat.endsWith('SUSP')],
   ]
-  const chosen = filters.filter(([name]) => asked.has(name))
+  const chosen = filters.filter(([name]) => parsed.has(name))
   return (
-    (chosen.length > 0 ? chosen.some(([, is]) => is) : named || asked.has('a') || !ended) &&
-    (!asked.has('q') || (line.row.queue || lsfQueue) === asked.value('q')) &&
-    isNamed(line, asked.value('J')) &&
-    (!asked.has('m') || line.site === asked.value('m')) &&
-    (!asked.has('P') || isSameProject(line.row.project || 'default', asked.value('P')!))
+    (chosen.length > 0 ? chosen.some(([, is]) => is) : named || parsed.has('a') || !ended) &&
+    (!parsed.has('q') || (line.row.queue || lsfQueue) === parsed.value('q')) &&
+    isNamed(line, parsed.value('J')) &&
+    (!parsed.has('m') || line.site === parsed.value('m')) &&
+    (!parsed.has('P') || isSameProject(line.row.project || 'default', parsed.value('P')!))
   )
 }
 
 interface Column {
   readonly field: LsfField
-  /** Undefined: as wide as its longest value. */
+  /** If undefined, the column is as wide as its longest value. */
   readonly width: number | undefined
   readonly right: boolean
 }
@@ -139,8 +140,8 @@ interface Format {
 }
 
 /**
- * `jobid:10 stat: queue:-8 delimiter='|'`. Without a colon the whole value is shown, with only a
- * colon the usual width, and with a dash it is aligned to the right.
+ * Parses a format such as `jobid:10 stat: queue:-8 delimiter='|'`. Without a colon the value is not
+ * truncated. A bare colon selects the default width, and a dash right-aligns.
  */
 function formatOf(text: string): Format {
   const delimiter = /delimiter=(?:'([^']*)'|"([^"]*)"|(\S+))/.exec(text)
@@ -167,14 +168,14 @@ function formatOf(text: string): Format {
   return { columns, delimiter: delimiter?.[1] ?? delimiter?.[2] ?? delimiter?.[3] }
 }
 
-/** The format from -o or LSB_BJOBS_FORMAT. */
-function formatAsked({ terminal }: Context, asked: Parsed): string | undefined {
-  return asked.value('o') ?? (isPlain(asked) ? terminal.env['LSB_BJOBS_FORMAT'] : undefined)
+/** Returns the format from -o or LSB_BJOBS_FORMAT. */
+function requestedFormat({ terminal }: Context, parsed: Parsed): string | undefined {
+  return parsed.value('o') ?? (isPlain(parsed) ? terminal.env['LSB_BJOBS_FORMAT'] : undefined)
 }
 
-/** Whether no other form of output was asked for. */
-function isPlain(asked: Parsed): boolean {
-  return !['w', 'W', 'l', 'UF'].some(asked.has)
+/** Returns whether none of the wide or long output formats was requested. */
+function isPlain(parsed: Parsed): boolean {
+  return !['w', 'W', 'l', 'UF'].some(parsed.has)
 }
 
 function jsonOf(
@@ -182,7 +183,7 @@ function jsonOf(
   unknown: readonly string[],
   { format, view }: { readonly format: string | undefined; readonly view: LsfView },
 ): string {
-  const { columns } = format === undefined ? usualFormat : formatOf(format)
+  const { columns } = format === undefined ? defaultFormat : formatOf(format)
   const records = lines.map((line) =>
     Object.fromEntries(columns.map(({ field }) => [field.title, field.value(line, view)])),
   )
@@ -195,7 +196,7 @@ function jsonOf(
   return `${JSON.stringify(document, null, 2)}\n`
 }
 
-const usualNames = [
+const defaultFieldNames = [
   'jobid',
   'user',
   'stat',
@@ -206,8 +207,8 @@ const usualNames = [
   'submit_time',
 ]
 
-const usualFormat: Format = {
-  columns: usualNames.map((name) => {
+const defaultFormat: Format = {
+  columns: defaultFieldNames.map((name) => {
     const field = findLsfField(name)!
     return { field, width: field.width, right: false }
   }),
@@ -216,37 +217,37 @@ const usualFormat: Format = {
 
 function tableOf(
   lines: readonly Line[],
-  asked: Parsed,
+  parsed: Parsed,
   { format: own, view }: { readonly format: string | undefined; readonly view: LsfView },
 ): string {
-  const { columns, delimiter } = own === undefined ? usualFormat : formatOf(own)
+  const { columns, delimiter } = own === undefined ? defaultFormat : formatOf(own)
   const text = (value: string): string => (own !== undefined && value === '' ? '-' : value)
   const rows = lines.map((line) => columns.map(({ field }) => text(field.value(line, view))))
-  const all = asked.has('noheader') ? rows : [columns.map(({ field }) => field.title), ...rows]
+  const all = parsed.has('noheader') ? rows : [columns.map(({ field }) => field.title), ...rows]
   if (delimiter !== undefined) return all.map((cells) => `${cells.join(delimiter)}\n`).join('')
   const widths = columns.map(({ field, width }, index) => {
-    // An id is not cut, because its beginning is another id.
-    const whole = width === undefined || !isPlain(asked) || field.name === 'jobid'
+    // Ids are never truncated, because a prefix of an id is a different id.
+    const whole = width === undefined || !isPlain(parsed) || field.name === 'jobid'
     return whole
-      ? all.reduce((most, cells) => Math.max(most, cells[index]!.length), width ?? field.width)
+      ? all.reduce((max, cells) => Math.max(max, cells[index]!.length), width ?? field.width)
       : width
   })
   const cellOf = (value: string, index: number): string => {
-    const [{ field, right }, room] = [columns[index]!, widths[index]!]
-    const isCut = value.length > room
-    // The end of a name is more useful than its beginning.
+    const [{ field, right }, columnWidth] = [columns[index]!, widths[index]!]
+    const isCut = value.length > columnWidth
+    // Truncate names at the front, because the end is more distinctive.
     const cut = !isCut
       ? value
       : field.name === 'job_name'
-        ? `*${value.slice(value.length - room + 1)}`
-        : value.slice(0, room)
-    return right ? cut.padStart(room) : cut.padEnd(room)
+        ? `*${value.slice(value.length - columnWidth + 1)}`
+        : value.slice(0, columnWidth)
+    return right ? cut.padStart(columnWidth) : cut.padEnd(columnWidth)
   }
   // With -p LSF prints the pending reason below each job.
   const reasons = new Map(
     rows.map((cells, at) => [
       cells,
-      asked.has('p') && own === undefined && isPending(lines[at]!) ? lines[at]!.detail : '',
+      parsed.has('p') && own === undefined && isPending(lines[at]!) ? lines[at]!.detail : '',
     ]),
   )
   return all
@@ -258,7 +259,7 @@ function tableOf(
     .join('')
 }
 
-/** The history of a job in sentences, as LSF prints it. */
+/** Formats the history of a job as `bjobs -l` prints it. */
 function longText(line: Line, { home }: LsfView): string {
   const { row, record, state } = line
   const at = (epochMs: number): string => ctime(epochMs).replace(/ \d{4}$/, '')
@@ -291,19 +292,20 @@ function longText(line: Line, { home }: LsfView): string {
 }
 
 export async function bhist(context: Context, args: readonly string[]): Promise<number> {
-  const asked = getopt(args, {
+  const parsed = getopt(args, {
     command: 'bhist',
     words: true,
     options: ['l -', 'a -', 'd -', 'r -', 'p -', 'w -', 'u - =', 'n - =', 'J - =', 'q - ='],
   })
-  const ids = asked.operands.filter((word) => word !== '0')
+  const ids = parsed.operands.filter((word) => word !== '0')
   const { lines: found, unknown } = await findLines(context, {
     ...(ids.length > 0 && { ids }),
-    state: asked.has('a') || asked.has('d') ? 'all' : 'open',
+    state: parsed.has('a') || parsed.has('d') ? 'all' : 'open',
   })
-  const owner = asked.value('u') ?? (ids.length > 0 ? 'all' : userName(context.terminal))
+  const owner = parsed.value('u') ?? (ids.length > 0 ? 'all' : userName(context.terminal))
   const lines = eachTask(found).filter(
-    (line) => (owner === 'all' || line.row.user === owner) && isAsked(line, asked, ids.length > 0),
+    (line) =>
+      (owner === 'all' || line.row.user === owner) && matchesFilters(line, parsed, ids.length > 0),
   )
   if (unknown.length > 0) {
     throw new CommandFailure(unknownCode, 'not_found', 'No matching job found')
@@ -311,7 +313,7 @@ export async function bhist(context: Context, args: readonly string[]): Promise<
   const { site: home } = await context.client().get<NodeInfo>('/v1/info')
   const now = context.terminal.nowEpochMs()
   const { out } = context.terminal
-  if (asked.has('l')) {
+  if (parsed.has('l')) {
     await out.write(lines.map((line) => longText(line, { home, nowEpochMs: now })).join(''))
     return exitCodes.done
   }
@@ -337,9 +339,9 @@ export async function bhist(context: Context, args: readonly string[]): Promise<
   return exitCodes.done
 }
 
-/** Lists ended jobs. Callers read how each one ended. */
+/** Lists finished jobs. Callers parse the output for each job's final status. */
 export async function bacct(context: Context, args: readonly string[]): Promise<number> {
-  const asked = getopt(args, {
+  const parsed = getopt(args, {
     command: 'bacct',
     words: true,
     joined: true,
@@ -357,20 +359,20 @@ export async function bacct(context: Context, args: readonly string[]): Promise<
       'x -',
     ],
   })
-  const ids = asked.operands.filter((word) => word !== '0')
+  const ids = parsed.operands.filter((word) => word !== '0')
   const found = await findLines(context, { ...(ids.length > 0 && { ids }), state: 'all' })
-  const owner = asked.value('u') ?? (ids.length > 0 ? 'all' : userName(context.terminal))
+  const owner = parsed.value('u') ?? (ids.length > 0 ? 'all' : userName(context.terminal))
   const lines = eachTask(found.lines).filter((line) => {
     const isDone = line.state === 'done'
-    const isWanted = asked.has('d') === asked.has('e') || isDone === asked.has('d')
+    const matchesOutcome = parsed.has('d') === parsed.has('e') || isDone === parsed.has('d')
     return (
       endedStates.has(line.state) &&
-      isWanted &&
-      isNamed(line, asked.value('J')) &&
+      matchesOutcome &&
+      isNamed(line, parsed.value('J')) &&
       (owner === 'all' || line.row.user === owner) &&
-      (!asked.has('q') || (line.row.queue || lsfQueue) === asked.value('q')) &&
-      (!asked.has('m') || line.site === asked.value('m')) &&
-      (!asked.has('P') || isSameProject(line.row.project || 'default', asked.value('P')!))
+      (!parsed.has('q') || (line.row.queue || lsfQueue) === parsed.value('q')) &&
+      (!parsed.has('m') || line.site === parsed.value('m')) &&
+      (!parsed.has('P') || isSameProject(line.row.project || 'default', parsed.value('P')!))
     )
   })
   if (lines.length === 0) {
@@ -380,7 +382,7 @@ export async function bacct(context: Context, args: readonly string[]): Promise<
   const now = context.terminal.nowEpochMs()
   const done = lines.filter(({ state }) => state === 'done').length
   const seconds = lines.reduce((sum, { cpuMs = 0 }) => sum + cpuMs / 1_000, 0)
-  const details = asked.has('l')
+  const details = parsed.has('l')
     ? lines.map(
         (line) =>
           `${'-'.repeat(78)}\n${longText(line, { home, nowEpochMs: now }).replace(

@@ -1,4 +1,4 @@
-// `qsub`, `qstat` and `qselect`, as OpenPBS and Torque have them.
+// Emulates `qsub`, `qstat` and `qselect` of OpenPBS and Torque.
 
 import type { NodeInfo } from '../../../node/http/api/jobs.ts'
 import { isSameProject } from '../../../protocol/rules/jobs/users/project-name.ts'
@@ -25,7 +25,7 @@ import {
 } from './fields.ts'
 import { showLimits, showQueues, showServer } from './nodes.ts'
 
-/** The exit code when there is no such job. */
+/** Exit code for an unknown job id. */
 export const unknownJobCode = 153
 const finishedJobCode = 35
 
@@ -86,52 +86,57 @@ const qstatOptions: Readonly<Record<PbsFlavor, readonly string[]>> = {
 
 export function qstatOf(flavor: PbsFlavor) {
   return async (context: Context, args: readonly string[]): Promise<number> => {
-    const asked = getopt(args, { command: 'qstat', options: qstatOptions[flavor] })
+    const parsed = getopt(args, { command: 'qstat', options: qstatOptions[flavor] })
     const { out, err } = context.terminal
     const { site: server } = await context.client().get<NodeInfo>('/v1/info')
     const view: PbsView = { flavour: flavor, server, nowEpochMs: context.terminal.nowEpochMs() }
-    if (asked.has('server')) return showServer(context, server, asked.has('full'))
-    if (asked.has('limits')) return showLimits(context, server)
-    const ids = asked.operands.filter((word) => readId(word) !== undefined)
-    const others = asked.operands.filter((word) => !ids.includes(word))
-    // A queue or a server means all its jobs, because there is only one of each.
-    const isPlace = (word: string): boolean =>
+    if (parsed.has('server')) return showServer(context, server, parsed.has('full'))
+    if (parsed.has('limits')) return showLimits(context, server)
+    const ids = parsed.operands.filter((word) => readId(word) !== undefined)
+    const others = parsed.operands.filter((word) => !ids.includes(word))
+    // A queue or server selects all jobs, because there is only one of each.
+    const isDestination = (word: string): boolean =>
       word.startsWith('@') ||
       word === server ||
       word.split('@')[0] === pbsQueue ||
       /^\d/.test(word) === false
-    const malformed = others.filter((word) => !isPlace(word))
-    const whole = asked.operands.length === 0 || others.some(isPlace)
-    if (asked.has('queues')) return showQueues(context, asked.has('full'))
-    const finished = asked.has('history') || asked.has('finished') || flavor === 'torque'
+    const malformed = others.filter((word) => !isDestination(word))
+    const whole = parsed.operands.length === 0 || others.some(isDestination)
+    if (parsed.has('queues')) return showQueues(context, parsed.has('full'))
+    const finished = parsed.has('history') || parsed.has('finished') || flavor === 'torque'
     const { lines: together, unknown } = await findLines(context, {
       ...(!whole && { ids }),
       state: finished ? 'all' : 'open',
-      user: asked.value('user'),
+      user: parsed.value('user'),
     })
     const lines =
-      asked.has('subjobs') || ids.some((id) => readId(id)?.tasks !== undefined)
+      parsed.has('subjobs') || ids.some((id) => readId(id)?.tasks !== undefined)
         ? eachTask(together)
         : together
     const found = pbsJobs(
       lines,
       (line) =>
-        asked.has('subjobs') ||
+        parsed.has('subjobs') ||
         ids.some((id) => readId(id)?.tasks !== undefined && line.row.job === readId(id)?.job),
-    ).filter((job) => wanted(job, view, { asked, whole, finished }))
-    const over = whole ? [] : found.filter((job) => isHistory(job, view, asked))
-    const shown = found.filter((job) => !over.includes(job))
-    if (asked.has('json') || asked.has('xml')) await out.write(structured(shown, view, asked))
-    else if (asked.has('full')) await out.write(shown.map((job) => fullText(job, view)).join(''))
-    else if (asked.has('all') || asked.has('user') || asked.has('nodes') || asked.has('comment')) {
-      await out.write(alternative(shown, view, asked))
+    ).filter((job) => isSelected(job, view, { parsed, whole, finished }))
+    const historical = whole ? [] : found.filter((job) => isHistory(job, view, parsed))
+    const shown = found.filter((job) => !historical.includes(job))
+    if (parsed.has('json') || parsed.has('xml')) await out.write(structured(shown, view, parsed))
+    else if (parsed.has('full')) await out.write(shown.map((job) => fullText(job, view)).join(''))
+    else if (
+      parsed.has('all') ||
+      parsed.has('user') ||
+      parsed.has('nodes') ||
+      parsed.has('comment')
+    ) {
+      await out.write(alternative(shown, view, parsed))
     } else await out.write(table(shown, view))
     for (const id of [...unknown, ...malformed]) {
       const torque = flavor === 'torque'
       const name = id.includes('.') ? id : `${id}.${server}`
       await err.write(`qstat: Unknown Job Id ${torque ? 'Error ' : ''}${name}\n`)
     }
-    for (const job of over) {
+    for (const job of historical) {
       await err.write(
         flavor === 'torque'
           ? `qstat: Unknown Job Id Error ${pbsId(job, view)}\n`
@@ -140,42 +145,42 @@ export function qstatOf(flavor: PbsFlavor) {
       )
     }
     if (unknown.length + malformed.length > 0) return unknownJobCode
-    if (over.length === 0) return exitCodes.done
+    if (historical.length === 0) return exitCodes.done
     return flavor === 'torque' ? unknownJobCode : finishedJobCode
   }
 }
 
 /**
- * Whether the job is only in the history, so that qstat refuses it. By that refusal callers learn
- * that it is over.
+ * Returns whether the job is only in the history, so that qstat reports an error for it. Callers
+ * use that error to detect completion.
  */
-function isHistory(job: PbsJob, view: PbsView, asked: ReturnType<typeof getopt>): boolean {
-  // A task of an array exists as long as the array does.
+function isHistory(job: PbsJob, view: PbsView, parsed: ReturnType<typeof getopt>): boolean {
+  // An array task exists as long as its array does.
   if (!isOver(job) || job.line.row.endedEpochMs === undefined) return false
-  if (view.flavour === 'pbs') return !asked.has('history') && !asked.has('finished')
-  return !asked.has('full') && !asked.has('xml') && ageOf(job, view) > keepCompletedMs
+  if (view.flavour === 'pbs') return !parsed.has('history') && !parsed.has('finished')
+  return !parsed.has('full') && !parsed.has('xml') && ageOf(job, view) > keepCompletedMs
 }
 
-interface Wanted {
-  readonly asked: ReturnType<typeof getopt>
-  /** Whether no job was named. */
+interface Selection {
+  readonly parsed: ReturnType<typeof getopt>
+  /** True if no job id was specified. */
   readonly whole: boolean
   readonly finished: boolean
 }
 
-/** How long an ended job is listed, as in Torque. A job that is named is always shown. */
+/** How long a finished job is listed, as with Torque's keep_completed. */
 const keepCompletedMs = 300_000
 
-function wanted(job: PbsJob, view: PbsView, { asked, whole, finished }: Wanted): boolean {
+function isSelected(job: PbsJob, view: PbsView, { parsed, whole, finished }: Selection): boolean {
   const state = pbsState(job, view)
-  if (asked.has('running') && !['R', 'B', 'E', 'S'].includes(state)) return false
-  if (asked.has('waiting') && !['Q', 'H', 'W'].includes(state)) return false
-  if (asked.has('finished') && whole) return isOver(job)
+  if (parsed.has('running') && !['R', 'B', 'E', 'S'].includes(state)) return false
+  if (parsed.has('waiting') && !['Q', 'H', 'W'].includes(state)) return false
+  if (parsed.has('finished') && whole) return isOver(job)
   if (!isOver(job) || !whole) return true
   return view.flavour === 'pbs' ? finished : ageOf(job, view) <= keepCompletedMs
 }
 
-/** The time since its end. */
+/** Returns the time since the job finished. */
 function ageOf({ line }: PbsJob, { nowEpochMs }: PbsView): number {
   return nowEpochMs - (line.row.endedEpochMs ?? nowEpochMs)
 }
@@ -184,7 +189,7 @@ function cell(text: string, width: number): string {
   return text.replace(/\s+/g, '_').slice(0, width).padEnd(width)
 }
 
-/** Five columns: the id, the name, the user, the time used, the state and the queue. */
+/** Formats the default table: id, name, user, time used, state and queue. */
 function table(jobs: readonly PbsJob[], view: PbsView): string {
   if (jobs.length === 0) return ''
   const widths = view.flavour === 'torque' ? [25, 16, 15, 8, 1, 5] : [26, 16, 16, 8, 1, 5]
@@ -215,16 +220,17 @@ function table(jobs: readonly PbsJob[], view: PbsView): string {
 }
 
 /**
- * The format of -a, -u, -n and -s. With -n the site is below each job, with -1 on the same line.
+ * Formats the table for -a, -u, -n and -s. -n prints the site below each job; -1 prints it on the
+ * same line.
  */
 function alternative(
   jobs: readonly PbsJob[],
   view: PbsView,
-  asked: ReturnType<typeof getopt>,
+  parsed: ReturnType<typeof getopt>,
 ): string {
   if (jobs.length === 0) return ''
   const where = ({ line: { site } }: PbsJob): string =>
-    `${asked.has('one') ? '' : '\n'}   ${site === '' ? '--' : `${site}/0`}`
+    `${parsed.has('one') ? '' : '\n'}   ${site === '' ? '--' : `${site}/0`}`
   const rows = jobs.map((job) => {
     const { row } = job.line
     return (
@@ -242,7 +248,7 @@ function alternative(
         job.line.startedEpochMs === undefined
           ? '   -- '
           : pbsTime(elapsedSeconds(job.line, view.nowEpochMs)).slice(0, -3),
-      ].join(' ') + (asked.has('nodes') ? where(job) : '')
+      ].join(' ') + (parsed.has('nodes') ? where(job) : '')
     )
   })
   return (
@@ -253,17 +259,19 @@ function alternative(
   )
 }
 
-/** Lines are never folded. Programs that unfold lines can read that, too. */
+/**
+ * Formats `qstat -f` output. Lines are never folded, which parsers that unfold lines also accept.
+ */
 function fullText(job: PbsJob, view: PbsView): string {
   const lines = pbsAttributes(job, view).map(([name, value]) => `    ${name} = ${value}\n`)
   return `Job Id: ${pbsId(job, view)}\n${lines.join('')}\n`
 }
 
-/** `-F json` of OpenPBS, `-x` of Torque. */
+/** Formats the structured output of OpenPBS (`-F json`, `-F dsv`) and Torque (`-x`). */
 function structured(
   jobs: readonly PbsJob[],
   view: PbsView,
-  asked: ReturnType<typeof getopt>,
+  parsed: ReturnType<typeof getopt>,
 ): string {
   const nested = jobs.map((job) => {
     const all: Record<string, string | Record<string, string>> = {}
@@ -274,7 +282,7 @@ function structured(
     }
     return { id: pbsId(job, view), all }
   })
-  if (asked.has('xml')) {
+  if (parsed.has('xml')) {
     const element = (name: string, value: string | Record<string, string>): string =>
       `<${name}>${
         typeof value === 'string'
@@ -283,17 +291,17 @@ function structured(
               .map(([inner, text]) => element(inner, text))
               .join('')
       }</${name}>`
-    const texts = nested.map(
+    const textAttributes = nested.map(
       ({ id, all }) =>
         `<Job>${element('Job_Id', id)}${Object.entries(all)
           .map(([name, value]) => element(name, value))
           .join('')}</Job>`,
     )
-    return `<Data>${texts.join('')}</Data>\n`
+    return `<Data>${textAttributes.join('')}</Data>\n`
   }
-  const format = asked.value('json')?.toLowerCase()
+  const format = parsed.value('json')?.toLowerCase()
   if (format === 'dsv') {
-    const between = asked.value('delimiter') ?? '|'
+    const between = parsed.value('delimiter') ?? '|'
     return jobs
       .map(
         (job) =>
@@ -319,10 +327,17 @@ function structured(
   )}\n`
 }
 
-/** Texts of people, which stay text even if they look like numbers. */
-const texts: ReadonlySet<string> = new Set(['Job_Name', 'queue', 'comment', 'Submit_arguments'])
+/** Free-text attributes, which remain strings even if they look like numbers. */
+const textAttributes: ReadonlySet<string> = new Set([
+  'Job_Name',
+  'queue',
+  'comment',
+  'Submit_arguments',
+])
 
-/** OpenPBS prints values that look like numbers without quotes, and the variables as an object. */
+/**
+ * Converts values as OpenPBS does: numeric strings become numbers, and the variable list an object.
+ */
 function numbersIn(all: Readonly<Record<string, string | Record<string, string>>>): unknown {
   return Object.fromEntries(
     Object.entries(all).map(([name, value]) => {
@@ -338,7 +353,7 @@ function numbersIn(all: Readonly<Record<string, string | Record<string, string>>
           ),
         ]
       }
-      const isNumber = /^-?(0|[1-9]\d{0,14})(\.\d+)?$/.test(value) && !texts.has(name)
+      const isNumber = /^-?(0|[1-9]\d{0,14})(\.\d+)?$/.test(value) && !textAttributes.has(name)
       return [name, isNumber ? Number(value) : value]
     }),
   )
@@ -361,32 +376,32 @@ const qselectOptions = [
   'subjobs T',
   'arrays J',
 ]
-const qselectRefused = ['priority', 'rerun', 'account', 'time', 'resources', 'checkpoint']
+const qselectUnsupported = ['priority', 'rerun', 'account', 'time', 'resources', 'checkpoint']
 
 export function qselectOf(flavor: PbsFlavor) {
   return async (context: Context, args: readonly string[]): Promise<number> => {
-    const asked = getopt(args, { command: 'qselect', options: qselectOptions })
-    const refused = qselectRefused.find((name) => asked.has(name))
-    if (refused) throw badUsage('qselect', `jobs cannot be chosen by ${refused} here`)
+    const parsed = getopt(args, { command: 'qselect', options: qselectOptions })
+    const unsupported = qselectUnsupported.find((name) => parsed.has(name))
+    if (unsupported) throw badUsage('qselect', `selecting jobs by ${unsupported} is not supported`)
     const { site: server } = await context.client().get<NodeInfo>('/v1/info')
     const view: PbsView = { flavour: flavor, server, nowEpochMs: context.terminal.nowEpochMs() }
-    const states = asked.value('states')
-    const over = asked.has('history') || /[CF]/.test(states ?? '')
-    const { lines } = await findLines(context, { state: over ? 'all' : 'open' })
-    const users = asked
+    const states = parsed.value('states')
+    const withFinished = parsed.has('history') || /[CF]/.test(states ?? '')
+    const { lines } = await findLines(context, { state: withFinished ? 'all' : 'open' })
+    const users = parsed
       .value('user')
       ?.split(',')
       .map((word) => word.split('@')[0])
-    const ids = pbsJobs(lines, () => asked.has('subjobs')).filter((job) => {
+    const ids = pbsJobs(lines, () => parsed.has('subjobs')).filter((job) => {
       const { row, state } = job.line
       const held = state === 'held' ? 'u' : state === 'parked' ? 's' : 'n'
       return (
         (states === undefined || states.includes(pbsState(job, view))) &&
         (!users || users.includes(row.user)) &&
-        (!asked.has('name') || row.name === asked.value('name')) &&
-        (!asked.has('project') || isSameProject(row.project, asked.value('project')!)) &&
-        (!asked.has('holds') || (asked.value('holds') ?? '').includes(held)) &&
-        (!asked.has('queue') || (row.queue || pbsQueue) === asked.value('queue')?.split('@')[0])
+        (!parsed.has('name') || row.name === parsed.value('name')) &&
+        (!parsed.has('project') || isSameProject(row.project, parsed.value('project')!)) &&
+        (!parsed.has('holds') || (parsed.value('holds') ?? '').includes(held)) &&
+        (!parsed.has('queue') || (row.queue || pbsQueue) === parsed.value('queue')?.split('@')[0])
       )
     })
     await context.terminal.out.write(ids.map((job) => `${pbsId(job, view)}\n`).join(''))

@@ -1,4 +1,5 @@
-// `qdel`, `qhold`, `qrls`, `qsig`, `qmove`, `qrerun`, `qalter` and `qmsg` of the batch standard.
+// Emulates the POSIX batch commands `qdel`, `qhold`, `qrls`, `qsig`, `qmove`, `qrerun`, `qalter`
+// and `qmsg`.
 
 import { parseSiteName, type SiteName } from '../../../protocol/base/ids.ts'
 import { describeFault, readArguments } from '../../../protocol/scripts/directives.ts'
@@ -12,7 +13,7 @@ import { refused } from '../batch/script.ts'
 import { unknownJobCode } from './commands.ts'
 import { pbsQueue, type PbsFlavor } from './fields.ts'
 
-function asksOf(
+function controlRequest(
   command: string,
   flavor: PbsFlavor,
   verb: Asks['verb'],
@@ -29,52 +30,52 @@ function asksOf(
 }
 
 function idsOf(command: string, operands: readonly string[]): readonly string[] {
-  if (operands.length === 0) throw badUsage(command, 'expected the id of a job')
+  if (operands.length === 0) throw badUsage(command, 'expected a job id')
   return operands
 }
 
 export function qdelOf(flavor: PbsFlavor) {
   return async (context: Context, args: readonly string[]): Promise<number> => {
-    const asked = getopt(args, {
+    const parsed = getopt(args, {
       command: 'qdel',
       options: ['wait W =', 'message m =', 'purge p', 'history x', 'array t ='],
     })
-    const ids = idsOf('qdel', asked.operands).map((id) => withTasks(id, asked.value('array')))
-    return askEach(context, ids, asksOf('qdel', flavor, 'cancel'))
+    const ids = idsOf('qdel', parsed.operands).map((id) => withTasks(id, parsed.value('array')))
+    return askEach(context, ids, controlRequest('qdel', flavor, 'cancel'))
   }
 }
 
 /**
- * Whether the user's own hold is meant. `-h n` changes nothing, and the holds of the system and of
- * operators are the operator's.
+ * Returns whether `-h` selects the user hold. `-h n` changes nothing; system and operator holds are
+ * rejected.
  */
-function holds(command: string, text: string | undefined): boolean {
+function selectsUserHold(command: string, text: string | undefined): boolean {
   if (text === undefined || /^[un]+$/.test(text)) return text === undefined || text.includes('u')
-  throw badUsage(command, `-h ${text}: a job has the hold of its user (u) only`)
+  throw badUsage(command, `-h ${text}: only user holds (u) are supported`)
 }
 
 export function qholdOf(flavor: PbsFlavor, verb: 'hold' | 'release') {
   const command = verb === 'hold' ? 'qhold' : 'qrls'
   return async (context: Context, args: readonly string[]): Promise<number> => {
-    const asked = getopt(args, { command, options: ['holds h =', 'array t ='] })
-    const ids = idsOf(command, asked.operands).map((id) => withTasks(id, asked.value('array')))
-    if (!holds(command, asked.value('holds'))) return 0
-    return askEach(context, ids, asksOf(command, flavor, verb))
+    const parsed = getopt(args, { command, options: ['holds h =', 'array t ='] })
+    const ids = idsOf(command, parsed.operands).map((id) => withTasks(id, parsed.value('array')))
+    if (!selectsUserHold(command, parsed.value('holds'))) return 0
+    return askEach(context, ids, controlRequest(command, flavor, verb))
   }
 }
 
 export function qsigOf(flavor: PbsFlavor) {
   return async (context: Context, args: readonly string[]): Promise<number> => {
-    const asked = getopt(args, { command: 'qsig', options: ['signal s =', 'async a'] })
-    const ids = idsOf('qsig', asked.operands)
-    const name = (asked.value('signal') ?? 'TERM').replace(/^SIG/, '')
+    const parsed = getopt(args, { command: 'qsig', options: ['signal s =', 'async a'] })
+    const ids = idsOf('qsig', parsed.operands)
+    const name = (parsed.value('signal') ?? 'TERM').replace(/^SIG/, '')
     if (name === 'suspend' || name === 'resume') {
-      return askEach(context, ids, asksOf('qsig', flavor, name))
+      return askEach(context, ids, controlRequest('qsig', flavor, name))
     }
     return askEach(
       context,
       ids,
-      asksOf('qsig', flavor, 'signal', { signal: signalOf('qsig', name) }),
+      controlRequest('qsig', flavor, 'signal', { signal: signalOf('qsig', name) }),
     )
   }
 }
@@ -83,28 +84,32 @@ export function qsigOf(flavor: PbsFlavor) {
 export function qmoveOf(flavor: PbsFlavor) {
   return async (context: Context, args: readonly string[]): Promise<number> => {
     const [to, ...ids] = getopt(args, { command: 'qmove', options: [] }).operands
-    if (to === undefined) throw badUsage('qmove', 'expected a destination and the ids of jobs')
+    if (to === undefined) throw badUsage('qmove', 'expected a destination and job ids')
     idsOf('qmove', ids)
     const [queue = '', server] = to.split('@')
     if (server !== undefined) {
       const site = parseSiteName(server)
-      if (!site) throw badUsage('qmove', `${server} is not the name of a site`)
+      if (!site) throw badUsage('qmove', `${server} is not a valid site name`)
       const moved = await askEach(
         context,
         ids,
-        asksOf('qmove', flavor, 'move', { sites: [site] as SiteName[] }),
+        controlRequest('qmove', flavor, 'move', { sites: [site] as SiteName[] }),
       )
       if (moved !== 0 || queue === '') return moved
     }
     if (queue === pbsQueue) return 0
-    return askEach(context, ids, asksOf('qmove', flavor, 'alter', { change: { queue } }))
+    return askEach(context, ids, controlRequest('qmove', flavor, 'alter', { change: { queue } }))
   }
 }
 
 export function qrerunOf(flavor: PbsFlavor) {
   return async (context: Context, args: readonly string[]): Promise<number> => {
-    const asked = getopt(args, { command: 'qrerun', options: ['force f', 'wait W ='] })
-    return askEach(context, idsOf('qrerun', asked.operands), asksOf('qrerun', flavor, 'requeue'))
+    const parsed = getopt(args, { command: 'qrerun', options: ['force f', 'wait W ='] })
+    return askEach(
+      context,
+      idsOf('qrerun', parsed.operands),
+      controlRequest('qrerun', flavor, 'requeue'),
+    )
   }
 }
 
@@ -112,8 +117,7 @@ export async function qmsg(): Promise<number> {
   throw new CommandFailure(
     1,
     'unsupported',
-    'qmsg: a message cannot be written into the output ' +
-      'of a job that runs elsewhere; nothing was done',
+    'qmsg: writing a message to the output of a job is not supported',
   )
 }
 
@@ -126,11 +130,11 @@ export function qalterOf(flavor: PbsFlavor) {
     const change = changeOf('qalter', options, context.terminal.nowEpochMs())
     let worst = 0
     if (Object.keys(change).length > 0) {
-      worst = await askEach(context, ids, asksOf('qalter', flavor, 'alter', { change }))
+      worst = await askEach(context, ids, controlRequest('qalter', flavor, 'alter', { change }))
     }
     if (options.hold !== undefined) {
       const verb = options.hold ? 'hold' : 'release'
-      worst = Math.max(worst, await askEach(context, ids, asksOf('qalter', flavor, verb)))
+      worst = Math.max(worst, await askEach(context, ids, controlRequest('qalter', flavor, verb)))
     }
     return worst
   }

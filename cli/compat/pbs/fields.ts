@@ -1,5 +1,5 @@
-// The fields of a job in `qstat -f`, in one table: the names of the attributes in OpenPBS and
-// Torque, and their values, in the order in which both print them.
+// Defines the job attributes of `qstat -f`: their names in OpenPBS and Torque and their values, in
+// the order in which both print them.
 
 import { elapsedSeconds, type Line, type LineState } from '../batch/rows.ts'
 import { streamFiles } from '../batch/stream-files.ts'
@@ -12,7 +12,7 @@ export interface PbsJob {
   /** `12`, `12[]` or `12[3]`, without the server. */
   readonly number: string
   readonly lines: readonly Line[]
-  /** The line that shows the state of the whole: the one that is least far. */
+  /** The line that determines the state of the entire job; see `order`. */
   readonly line: Line
 }
 
@@ -37,7 +37,7 @@ const letters: Readonly<Record<LineState, string>> = {
   lost: 'F',
 }
 
-/** The order of states, for an array that is shown as one job. */
+/** Precedence of states for an array that is shown as one job. */
 const order: readonly LineState[] = [
   'running',
   'returning',
@@ -73,7 +73,8 @@ export function pbsJobs(lines: readonly Line[], subjobs: (line: Line) => boolean
 }
 
 /**
- * One letter. A finished job is C for Torque and F for PBS. An array that has begun is B for PBS.
+ * Returns the state letter. A finished job is C in Torque and F in PBS; a started array is B in
+ * PBS.
  */
 export function pbsState({ line, lines, number }: PbsJob, { flavour }: PbsView): string {
   const letter = letters[line.state]
@@ -86,7 +87,7 @@ export function isOver({ line }: PbsJob): boolean {
   return letters[line.state] === 'F'
 }
 
-/** The exit status in PBS: after a signal, 256 and its number; 271 for a deleted job. */
+/** Returns the PBS exit status: 256 plus the signal number if killed, so 271 for a deleted job. */
 export function pbsExit({ lines }: PbsJob): number {
   return Math.max(
     ...lines.map(({ state, exitCode }) =>
@@ -108,7 +109,7 @@ export const pbsQueue = 'gridnode'
 interface Attribute {
   readonly pbs?: string
   readonly torque?: string
-  /** Undefined when it is not printed. */
+  /** Returns undefined if the attribute is omitted. */
   value(job: PbsJob, view: PbsView): string | undefined
 }
 
@@ -174,7 +175,7 @@ function both(name: string, value: Attribute['value']): Attribute {
   return { pbs: name, torque: name, value }
 }
 
-/** Names and values, in order. */
+/** Returns the attribute names and values in output order. */
 export function pbsAttributes(job: PbsJob, view: PbsView): (readonly [string, string])[] {
   return attributes.flatMap((attribute) => {
     const name = attribute[view.flavour]
@@ -197,7 +198,7 @@ function path({ line }: PbsJob, { server }: PbsView, which: 'out' | 'error'): st
   return `${server}:${file.startsWith('/') ? file : `${line.record.directory}/${file}`}`
 }
 
-/** `HH:MM:SS`, with any number of hours. */
+/** Formats a duration as `HH:MM:SS`; the hours may exceed 24. */
 export function pbsTime(seconds: number): string {
   const two = (number: number): string => String(number).padStart(2, '0')
   return (

@@ -1,4 +1,5 @@
-// Shows the server, its queue and its nodes for `qstat` and `pbsnodes`. The sites are the nodes.
+// Shows the server, its queue and its nodes for `qstat` and `pbsnodes`. Each site appears as a
+// node.
 
 import type { OfferRow } from '../../../node/http/api/jobs.ts'
 import type { Context } from '../../base/command.ts'
@@ -7,7 +8,7 @@ import { badUsage, getopt } from '../batch/getopt.ts'
 import { findLines, type Line } from '../batch/rows.ts'
 import { pbsQueue, pbsTime } from './fields.ts'
 
-/** The number of jobs in each state, for both tables. */
+/** Counts the jobs in each state, for the server and queue tables. */
 async function countsOf(context: Context): Promise<{ total: number; all: readonly number[] }> {
   const { lines } = await findLines(context, { state: 'open' })
   const count = (state: Line['state']): number =>
@@ -56,7 +57,7 @@ export async function showQueues(context: Context, full: boolean): Promise<numbe
   return exitCodes.done
 }
 
-/** `qstat -q`: the limits of a job in the queue, and the number of jobs. */
+/** Implements `qstat -q`: the queue's per-job limits and job counts. */
 export async function showLimits(context: Context, server: string): Promise<number> {
   const { all } = await countsOf(context)
   const offers = await context.client().get<readonly OfferRow[]>('/v1/offers')
@@ -75,7 +76,7 @@ export async function showLimits(context: Context, server: string): Promise<numb
 }
 
 export async function pbsnodes(context: Context, args: readonly string[]): Promise<number> {
-  const asked = getopt(args, {
+  const parsed = getopt(args, {
     command: 'pbsnodes',
     options: [
       'all a',
@@ -91,16 +92,16 @@ export async function pbsnodes(context: Context, args: readonly string[]): Promi
     ],
   })
   const offers = await context.client().get<readonly OfferRow[]>('/v1/offers')
-  const names = asked.operands
+  const names = parsed.operands
   const rows = offers
     .filter(({ site }) => names.length === 0 || names.includes(site))
-    .filter((row) => !asked.has('list') || stateOf(row) === 'down')
-  if (rows.length === 0 && !asked.has('list')) {
+    .filter((row) => !parsed.has('list') || stateOf(row) === 'down')
+  if (rows.length === 0 && !parsed.has('list')) {
     throw new CommandFailure(1, 'not_found', `pbsnodes: Unknown node  ${names.join(' ')}`)
   }
   const { out } = context.terminal
-  if (asked.has('json')) {
-    const format = asked.value('json')?.toLowerCase()
+  if (parsed.has('json')) {
+    const format = parsed.value('json')?.toLowerCase()
     if (format !== 'json') throw badUsage('pbsnodes', `-F: expected json, got '${format}'`)
     const nodes = Object.fromEntries(
       rows.map((row) => [
@@ -134,8 +135,8 @@ export async function pbsnodes(context: Context, args: readonly string[]): Promi
         4,
       )}\n`,
     )
-  } else if (asked.has('table')) await out.write(tableOf(rows, asked.has('jobs')))
-  else if (asked.has('list')) {
+  } else if (parsed.has('table')) await out.write(tableOf(rows, parsed.has('jobs')))
+  else if (parsed.has('list')) {
     await out.write(rows.map((row) => `${row.site.padEnd(20)} ${stateOf(row)}\n`).join(''))
   } else {
     await out.write(
@@ -155,7 +156,7 @@ function stateOf(row: OfferRow): string {
   return row.up ? (row.coresFree > 0 ? 'free' : 'job-exclusive') : 'down'
 }
 
-/** `-S`; with `-j` also what is free. */
+/** Formats the `-S` table; `-j` adds the free resources. */
 function tableOf(rows: readonly OfferRow[], withFree: boolean): string {
   const memory = (mib: number): string => `${Math.floor(mib / 1_024)}gb`
   const cell = (text: string, width: number): string => text.padStart(width)
@@ -189,9 +190,9 @@ function tableOf(rows: readonly OfferRow[], withFree: boolean): string {
   )
 }
 
-/** Prints what happened to a job, with times. Callers keep that as a record. */
+/** Prints the timestamped events of a job, which callers save as a record. */
 export async function tracejob(context: Context, args: readonly string[]): Promise<number> {
-  const asked = getopt(args, {
+  const parsed = getopt(args, {
     command: 'tracejob',
     options: [
       'days n =',
@@ -208,8 +209,8 @@ export async function tracejob(context: Context, args: readonly string[]): Promi
       'same z',
     ],
   })
-  const [id, ...others] = asked.operands
-  if (id === undefined || others.length > 0) throw badUsage('tracejob', 'expected the id of a job')
+  const [id, ...others] = parsed.operands
+  if (id === undefined || others.length > 0) throw badUsage('tracejob', 'expected a job id')
   const { lines } = await findLines(context, { ids: [id], state: 'all' })
   if (lines.length === 0) {
     throw new CommandFailure(1, 'not_found', `tracejob: Couldn't find Job Id ${id}`)

@@ -1,5 +1,5 @@
-// `sshare` and `sacctmgr`: list the caller's projects as Slurm accounts. A job may name any other
-// account as a label, so a site without projects lists nothing.
+// Emulates `sshare` and `sacctmgr`, which list the caller's projects as Slurm accounts. A job may
+// use any other account name as a label, so a site without projects lists nothing.
 
 import type { Context } from '../../base/command.ts'
 import { exitCodes } from '../../base/failure.ts'
@@ -9,11 +9,11 @@ import { badUsage, getopt, type Parsed } from '../batch/getopt.ts'
 import { federationCluster } from './clusters.ts'
 import { qos } from './fields.ts'
 
-/** Values by field name in lower case. A field may be abbreviated, and the first match counts. */
+/** Values by lowercase field name. Field names may be abbreviated; the first match is used. */
 type Row = Readonly<Record<string, string>>
 
 export async function sshare(context: Context, args: readonly string[]): Promise<number> {
-  const asked = getopt(args, {
+  const parsed = getopt(args, {
     command: 'sshare',
     options: [
       'noheader n',
@@ -31,15 +31,15 @@ export async function sshare(context: Context, args: readonly string[]): Promise
     ],
   })
   const rows = await associations(context, 'sshare', {
-    users: asked.value('users'),
-    accounts: asked.value('accounts'),
+    users: parsed.value('users'),
+    accounts: parsed.value('accounts'),
   })
-  const format = asked.value('format') ?? 'Account,User,RawShares,NormShares,RawUsage,FairShare'
-  return print(context, { format, rows, asked })
+  const format = parsed.value('format') ?? 'Account,User,RawShares,NormShares,RawUsage,FairShare'
+  return print(context, { format, rows, parsed })
 }
 
 export async function sacctmgr(context: Context, args: readonly string[]): Promise<number> {
-  const asked = getopt(args, {
+  const parsed = getopt(args, {
     command: 'sacctmgr',
     options: [
       'noheader n',
@@ -52,13 +52,13 @@ export async function sacctmgr(context: Context, args: readonly string[]): Promi
       'verbose v',
     ],
   })
-  const [verb = '', word = '', ...terms] = asked.operands
+  const [verb = '', word = '', ...terms] = parsed.operands
   const entity = /^(assoc|user|account|qos|cluster)/i.exec(word)?.[1]!.toLowerCase()
   if (!/^(show|list)$/i.test(verb) || entity === undefined) {
     throw badUsage(
       'sacctmgr',
-      `'${asked.operands.join(' ')}' is not done by gridnode; ` +
-        'show user, account, association, cluster and qos are',
+      `'${parsed.operands.join(' ')}' is not supported by gridnode; use show user, account, ` +
+        'association, cluster or qos',
     )
   }
   const term = (name: string): string | undefined =>
@@ -71,12 +71,15 @@ export async function sacctmgr(context: Context, args: readonly string[]): Promi
           users: term('user') ?? (entity === 'user' ? name : undefined),
           accounts: term('account') ?? (entity === 'account' ? name : undefined),
         })
-  const usual =
+  const defaultFormat =
     entity === 'user' ? 'User,Account' : entity === 'assoc' ? 'Cluster,Account,User' : 'Account'
-  return print(context, { format: term('format') ?? usual, rows, asked })
+  return print(context, { format: term('format') ?? defaultFormat, rows, parsed })
 }
 
-/** The daemon tells a user only of their own projects. Slurm keeps accounts in lower case. */
+/**
+ * Lists the caller's accounts in lowercase, as Slurm stores them. The daemon returns only the
+ * user's own projects.
+ */
 async function associations(
   context: Context,
   command: string,
@@ -101,11 +104,11 @@ async function print(
   {
     format,
     rows,
-    asked,
+    parsed,
   }: {
     readonly format: string
     readonly rows: readonly Row[]
-    readonly asked: Parsed
+    readonly parsed: Parsed
   },
 ): Promise<number> {
   const names = format.split(',').map((field) => field.replace(/%.*/, ''))
@@ -117,12 +120,12 @@ async function print(
         )?.[1] ?? '',
     ),
   )
-  // Names are not cut, because the beginning of an account is of no use to a caller.
+  // Names are never truncated, because a partial account name is useless to a caller.
   const widths = names.map((name, at) =>
     Math.max(10, name.length, ...cells.map((line) => line[at]!.length)),
   )
-  const isParsable = asked.has('parsable') || asked.has('parsable2')
-  const head = asked.has('noheader')
+  const isParsable = parsed.has('parsable') || parsed.has('parsable2')
+  const head = parsed.has('noheader')
     ? []
     : isParsable
       ? [names]
@@ -131,7 +134,7 @@ async function print(
     [...head, ...cells]
       .map((line) =>
         isParsable
-          ? `${line.join('|')}${asked.has('parsable') ? '|' : ''}\n`
+          ? `${line.join('|')}${parsed.has('parsable') ? '|' : ''}\n`
           : `${line.map((cell, at) => cell.padStart(widths[at]!)).join(' ')} \n`,
       )
       .join(''),

@@ -1,5 +1,5 @@
-// `-M`, `--clusters`: a site counts as a cluster, because a task has its site's name in
-// SLURM_CLUSTER_NAME. `all`, `gridnode` and the federation's name mean all sites.
+// Implements `-M`, `--clusters`. Each site is treated as a cluster, because SLURM_CLUSTER_NAME in a
+// task is its site's name. `all`, `gridnode` and the federation's name select all sites.
 
 import type { NodeInfo, PeerRow } from '../../../node/http/api/jobs.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
@@ -14,8 +14,8 @@ export function clusterName({ federationName }: NodeInfo): string {
 }
 
 /**
- * The sites that `-M` selects; undefined: all. Any other name is ignored with a warning, because
- * scripts from other centres name their own clusters.
+ * Returns the sites that `-M` selects, or undefined for all. Unknown names are ignored with a
+ * warning, because scripts from other centers name their own clusters.
  */
 export async function sitesOfClusters(
   context: Context,
@@ -43,16 +43,17 @@ export async function sitesOfClusters(
   const unknown = others.filter((name) => !whole.includes(name))
   if (unknown.length > 0) {
     await context.terminal.err.write(
-      `${command}: warning: --clusters=${printable(
-        unknown.join(','),
-      )} is ignored: no site has that name; sinfo lists the sites\n`,
+      `${command}: warning: --clusters=${printable(unknown.join(','))} is ignored: no such ` +
+        'site; sinfo lists the sites\n',
     )
   }
   const sites = names.filter((name) => known.includes(name)) as SiteName[]
   return sites.length === 0 || others.length > unknown.length ? undefined : sites
 }
 
-/** The lines at these sites. A task that no site has belongs to the sites that its job names. */
+/**
+ * Filters lines by site. A task that is not placed yet belongs to the sites that its job allows.
+ */
 export function atSites(lines: readonly Line[], sites: readonly string[] | undefined): Line[] {
   if (!sites) return [...lines]
   return lines.flatMap((line) => {

@@ -1,4 +1,5 @@
-// `scancel` and `scontrol`: end, hold and change jobs, and show jobs, sites and settings.
+// Emulates `scancel` and `scontrol`: cancels, holds and controls jobs, and shows jobs, sites and
+// settings.
 
 import { readFileSync } from 'node:fs'
 import { isAbsolute, join } from 'node:path'
@@ -57,7 +58,7 @@ const scancelOptions = [
   'nodelist w =',
   'qos q =',
 ]
-/** These count where no option does. */
+/** Environment variables that provide defaults for options. */
 const scancelVariables: Readonly<Record<string, string>> = {
   SCANCEL_ACCOUNT: 'account',
   SCANCEL_NAME: 'name',
@@ -68,12 +69,12 @@ const scancelVariables: Readonly<Record<string, string>> = {
 }
 
 export async function scancel(context: Context, args: readonly string[]): Promise<number> {
-  const asked = withVariables(
+  const parsed = withVariables(
     getopt(args, { command: 'scancel', options: scancelOptions }),
     context.terminal.env,
     scancelVariables,
   )
-  const ids = splitIds(asked.operands)
+  const ids = splitIds(parsed.operands)
   const filtered = [
     'user',
     'me',
@@ -84,43 +85,43 @@ export async function scancel(context: Context, args: readonly string[]): Promis
     'account',
     'nodelist',
     'qos',
-  ].some(asked.has)
+  ].some(parsed.has)
   if (ids.length === 0 && !filtered) throw badUsage('scancel', 'No job identification provided')
-  const signal = asked.value('signal')?.replace(/^SIG/i, '').toUpperCase()
-  const asks: Asks = {
+  const signal = parsed.value('signal')?.replace(/^SIG/i, '').toUpperCase()
+  const request: Asks = {
     ...(signal === undefined || signal === 'KILL' || signal === '9'
       ? { verb: 'cancel' }
       : { verb: 'signal', wish: { signal: signalOf('scancel', signal) } }),
     command: 'scancel: error',
-    quiet: asked.has('quiet'),
+    quiet: parsed.has('quiet'),
     unknownCode: 1,
     unknown: (text) => `scancel: error: Kill job error on job id ${text}: Invalid job id specified`,
   }
-  const sites = await sitesOfClusters(context, 'scancel', asked.value('clusters'))
-  // For named jobs nothing is looked up or copied back, so that many can be ended quickly.
-  if (!filtered) return askEach(context, ids, asks)
+  const sites = await sitesOfClusters(context, 'scancel', parsed.value('clusters'))
+  // Explicit ids need no query or copy-back, so that many jobs can be cancelled quickly.
+  if (!filtered) return askEach(context, ids, request)
   const { lines } = await findLines(context, {
     ...(ids.length > 0 && { ids }),
     state: 'open',
-    user: asked.value('user'),
+    user: parsed.value('user'),
   })
-  const name = asked.value('name') ?? asked.value('jobname')
-  const states = asked.value('state')?.toUpperCase().split(',')
-  // An id is unique in the federation, so -M narrows only a selection by other options.
-  const meant = atSites(lines, ids.length > 0 ? undefined : sites).filter((line) => {
+  const name = parsed.value('name') ?? parsed.value('jobname')
+  const states = parsed.value('state')?.toUpperCase().split(',')
+  // Ids are unique across the federation, so -M narrows only a selection by filter options.
+  const selected = atSites(lines, ids.length > 0 ? undefined : sites).filter((line) => {
     const { short, long } = slurmStates[line.state]
     return (
       !endedStates.has(line.state) &&
-      (!asked.has('me') || isOwn(context, line)) &&
+      (!parsed.has('me') || isOwn(context, line)) &&
       (name === undefined || line.row.name === name) &&
       (!states || states.includes(short) || states.includes(long)) &&
-      (!asked.has('partition') || partition(line) === asked.value('partition')) &&
-      (!asked.has('account') || isSameProject(line.row.project, asked.value('account')!)) &&
-      (!asked.has('nodelist') || asked.value('nodelist')!.split(',').includes(line.site)) &&
-      (!asked.has('qos') || asked.value('qos') === qos)
+      (!parsed.has('partition') || partition(line) === parsed.value('partition')) &&
+      (!parsed.has('account') || isSameProject(line.row.project, parsed.value('account')!)) &&
+      (!parsed.has('nodelist') || parsed.value('nodelist')!.split(',').includes(line.site)) &&
+      (!parsed.has('qos') || parsed.value('qos') === qos)
     )
   })
-  return askEach(context, idsOfLines(meant, lines), asks)
+  return askEach(context, idsOfLines(selected, lines), request)
 }
 
 const scontrolVerbs: Readonly<Record<string, Asks['verb']>> = {
@@ -133,7 +134,7 @@ const scontrolVerbs: Readonly<Record<string, Asks['verb']>> = {
 }
 
 export async function scontrol(context: Context, args: readonly string[]): Promise<number> {
-  const asked = getopt(args, {
+  const parsed = getopt(args, {
     command: 'scontrol',
     options: [
       'oneliner o',
@@ -146,8 +147,8 @@ export async function scontrol(context: Context, args: readonly string[]): Promi
       'clusters M =',
     ],
   })
-  const [verb = '', entity = '', ...rest] = asked.operands
-  // `show job=12` is `show job 12`.
+  const [verb = '', entity = '', ...rest] = parsed.operands
+  // `show job=12` is equivalent to `show job 12`.
   const named = verb === 'show' ? /^([a-z]+)=(.*)$/i.exec(entity) : null
   const [what = '', ...names] = named ? [named[1], named[2]!, ...rest] : [entity, ...rest]
   if (verb === 'version') {
@@ -160,20 +161,20 @@ export async function scontrol(context: Context, args: readonly string[]): Promi
     return exitCodes.done
   }
   if (verb === 'show') {
-    const blocks = await shown(context, what, names)
+    const blocks = await showEntity(context, what, names)
     const isPlain = /^host/i.test(what)
     const text = isPlain
       ? blocks.map((line) => `${line}\n`).join('')
-      : asked.has('oneliner')
+      : parsed.has('oneliner')
         ? blocks.map((block) => `${block.replace(/\s*\n\s*/g, ' ').trim()}\n`).join('')
         : blocks.map((block) => `${block}\n\n`).join('')
     await context.terminal.out.write(text)
     return exitCodes.done
   }
-  const does = Object.hasOwn(scontrolVerbs, verb) ? scontrolVerbs[verb] : undefined
-  if (does) {
+  const action = Object.hasOwn(scontrolVerbs, verb) ? scontrolVerbs[verb] : undefined
+  if (action) {
     return askEach(context, splitIds([what, ...names]), {
-      verb: does,
+      verb: action,
       command: 'scontrol',
       unknownCode: 1,
       unknown: (text) => `Invalid job id specified for job ${text}`,
@@ -181,12 +182,12 @@ export async function scontrol(context: Context, args: readonly string[]): Promi
   }
   throw badUsage(
     'scontrol',
-    `'${[verb, what].join(' ').trim()}' is not done by gridnode; ` +
-      `show job, config, partition, node and licenses, ${Object.keys(scontrolVerbs).join(', ')} are`,
+    `'${[verb, what].join(' ').trim()}' is not supported by gridnode; use show job, config, ` +
+      `partition, node or licenses, or ${Object.keys(scontrolVerbs).join(', ')}`,
   )
 }
 
-async function shown(
+async function showEntity(
   context: Context,
   what: string,
   names: readonly string[],
@@ -215,11 +216,11 @@ async function shown(
       return hostnames(list)
     }
     case 'hostlist':
-      return [hostlist(hostnames(hostsSaid(names)))]
+      return [hostlist(hostnames(hostArguments(names)))]
     case 'hostlistsorted':
       return [
         hostlist(
-          hostnames(hostsSaid(names)).toSorted((a, b) =>
+          hostnames(hostArguments(names)).toSorted((a, b) =>
             a.localeCompare(b, 'en', { numeric: true }),
           ),
         ),
@@ -229,7 +230,10 @@ async function shown(
   }
 }
 
-/** A job runs at one site, so the total is that of the site with the most. Offers have no use. */
+/**
+ * A job runs at one site, so the total is the largest count at any site. Offers do not report how
+ * many licenses are in use.
+ */
 async function showLicenses(
   context: Context,
   names: readonly string[],
@@ -245,8 +249,8 @@ async function showLicenses(
     )
 }
 
-/** Names, or the absolute path of a file with names. */
-function hostsSaid(names: readonly string[]): string {
+/** Returns the host names from the arguments, or from a file given by its absolute path. */
+function hostArguments(names: readonly string[]): string {
   const [first = ''] = names
   return isAbsolute(first) ? readFileSync(first, 'utf8') : names.join(',')
 }
@@ -342,9 +346,9 @@ async function showPartition(context: Context): Promise<string> {
 }
 
 async function showNodes(context: Context, names: readonly string[]): Promise<readonly string[]> {
-  const wanted = new Set(splitIds(names))
+  const requested = new Set(splitIds(names))
   const offers = (await offersOf(context)).filter(
-    ({ site }) => wanted.size === 0 || wanted.has(site),
+    ({ site }) => requested.size === 0 || requested.has(site),
   )
   if (offers.length === 0) {
     throw new CommandFailure(1, 'not_found', `Node ${names.join(',')} not found`)

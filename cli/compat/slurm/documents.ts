@@ -1,5 +1,5 @@
-// Makes the JSON of `squeue --json` and `sacct --json`, with the keys of Slurm 22.05. Times are
-// seconds since 1970, and 0 for those that are not known yet.
+// Builds the JSON output of `squeue --json` and `sacct --json`, with the keys of Slurm 22.05. Times
+// are in seconds since the epoch, or 0 if not yet known.
 
 import { elapsedSeconds, type Line } from '../batch/rows.ts'
 import { streamFiles } from '../batch/stream-files.ts'

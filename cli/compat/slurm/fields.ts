@@ -1,5 +1,5 @@
-// The fields of a job in squeue, sacct and scontrol, in one table: the letter for `squeue
-// --format`, the name for `squeue --Format` and `sacct --format`, headings, widths, and the value.
+// Defines the job fields of squeue, sacct and scontrol: the letter for `squeue --format`, the name
+// for `squeue --Format` and `sacct --format`, the heading, the width, and the value.
 
 import { plainTaskId } from '../batch/job-ids.ts'
 import { elapsedSeconds, isPending, type Line, type LineState } from '../batch/rows.ts'
@@ -10,25 +10,25 @@ import { pendingReasons } from './pending-reasons.ts'
 const signalsMax = 64
 
 export interface SlurmField {
-  /** The name in sacct. squeue's long names are the same without regard to case. */
+  /** The sacct field name. squeue's long names are the same, ignoring case. */
   readonly name: string
   /** The letter for `squeue --format`. */
   readonly letter?: string
   readonly squeueTitle?: string
   readonly sacctWidth?: number
-  /** Never cut, because the beginning of an id is another id. */
+  /** Never truncated, because a prefix of an id is a different id. */
   readonly whole?: true
   value(line: Line, nowEpochMs: number): string
-  /** The value in squeue, where it differs. */
+  /** Returns the value for squeue, if it differs from sacct's. */
   squeueValue?(line: Line, nowEpochMs: number): string
 }
 
-interface StateWords {
+interface StateNames {
   readonly short: string
   readonly long: string
 }
 
-export const slurmStates: Readonly<Record<LineState, StateWords>> = {
+export const slurmStates: Readonly<Record<LineState, StateNames>> = {
   waiting: { short: 'PD', long: 'PENDING' },
   parked: { short: 'PD', long: 'PENDING' },
   held: { short: 'PD', long: 'PENDING' },
@@ -43,7 +43,7 @@ export const slurmStates: Readonly<Record<LineState, StateWords>> = {
   lost: { short: 'DL', long: 'DEADLINE' },
 }
 
-/** Fields of sacct that no site reports. */
+/** sacct fields that no site reports. */
 const notMeasured =
   'AdminComment AssocID AveCPUFreq AveDiskRead AveDiskWrite AvePages ' +
   'AveVMSize BlockID Constraints ConsumedEnergy ConsumedEnergyRaw Container DBIndex ' +
@@ -59,7 +59,7 @@ const usages = ['In', 'Out'].flatMap((way) =>
   ),
 )
 
-/** Fields of squeue about nodes and processors, which the host chooses. */
+/** squeue fields for node and CPU selection, which the host decides. */
 const notChosen: Readonly<Record<string, readonly [name: string, title: string, value: string]>> = {
   d: ['MinTmpDisk', 'MIN_TMP_DISK', '0'],
   H: ['Sockets', 'SOCKETS_PER_NODE', '*'],
@@ -178,7 +178,7 @@ export const slurmFields: readonly SlurmField[] = [
   ),
   ...['TotalCPU', 'AveCPU'].map((name) =>
     field(name, undefined, undefined, 10, ({ cpuMs }) =>
-      cpuMs === undefined ? '' : processorTime(cpuMs),
+      cpuMs === undefined ? '' : cpuTime(cpuMs),
     ),
   ),
   ...['MaxRSS', 'AveRSS'].map((name) =>
@@ -226,19 +226,19 @@ function field(
 }
 
 export function findField(name: string): SlurmField | undefined {
-  const wanted = name.toLowerCase()
-  return slurmFields.find((one) => one.name.toLowerCase() === wanted)
+  const lowerName = name.toLowerCase()
+  return slurmFields.find((one) => one.name.toLowerCase() === lowerName)
 }
 
-/** Finds a field of sacct by the beginning of its name. The first in the alphabet counts. */
+/** Finds a sacct field by name or prefix. An ambiguous prefix selects the alphabetically first. */
 export function findSacctField(name: string): SlurmField | undefined {
   const exact = findField(name)
   if (exact || name === '') return exact
-  const wanted = name.toLowerCase()
+  const lowerName = name.toLowerCase()
   return slurmFields
     .filter((one) => !squeueOnly.has(one.name))
     .toSorted((a, b) => (a.name.toLowerCase() < b.name.toLowerCase() ? -1 : 1))
-    .find((one) => one.name.toLowerCase().startsWith(wanted))
+    .find((one) => one.name.toLowerCase().startsWith(lowerName))
 }
 
 const squeueOnly: ReadonlySet<string> = new Set([
@@ -275,16 +275,18 @@ export function taskId({ id, task, waiting }: Line): string {
   return waiting === '' ? id : `${id}_[${waiting}]`
 }
 
-/** Each task of an array has a number of its own. */
+/** Returns the raw id, which is distinct for each array task. */
 function plainId({ id, task, waiting }: Line): string {
   return task === undefined || waiting !== '' ? id : plainTaskId(id, task)
 }
 
-/** `CODE:SIGNAL`. A job that was ended at a limit or by its owner never looks successful. */
+/**
+ * Returns `CODE:SIGNAL`. A job that was killed at a limit or cancelled never appears successful.
+ */
 export function exitCode({ state, exitCode: code }: Line): string {
   if (state === 'cancelled' || state === 'walltime') return '0:15'
   if (state === 'memory') return '0:9'
-  // Shells and hosts add 128 to the signal that ended a program.
+  // Shells and hosts report termination by a signal as 128 plus the signal number.
   return code > 128 && code <= 128 + signalsMax ? `0:${code - 128}` : `${code}:0`
 }
 
@@ -293,7 +295,7 @@ export function partition({ row }: Line): string {
 }
 
 export const partitionDefault = 'gridnode'
-/** The quality of service of every job, because there is only one. */
+/** The QOS of every job; there is only one. */
 export const qos = 'normal'
 
 export function account({ row }: Line): string {
@@ -312,17 +314,17 @@ function startTime(line: Line): string {
   return line.startedEpochMs === undefined ? 'Unknown' : slurmInstant(line.startedEpochMs)
 }
 
-/** The start, or an estimate for a pending job. An estimate that has passed says nothing. */
+/** Returns the start time, or the estimate for a pending job. Estimates in the past are ignored. */
 function expectedStart(line: Line, nowEpochMs: number): string {
   const { startedEpochMs, expectedStartEpochMs: expected = 0 } = line
   const start = startedEpochMs ?? (expected > nowEpochMs ? expected : undefined)
   return start === undefined ? 'N/A' : slurmInstant(start)
 }
 
-/** Undefined while the job is held or waits for another job. */
+/** Returns the eligible time, or undefined while the job is held or waiting for a dependency. */
 export function eligibleEpochMs({ state, wait, row, startedEpochMs }: Line): number | undefined {
   if (state === 'held' || state === 'parked') return wait?.untilEpochMs
-  // The time is the job's, and other tasks of an array may have been released after this one.
+  // The time is recorded per job, and other array tasks may have been released after this one.
   const { eligibleEpochMs: eligible = row.submittedEpochMs } = row
   return Math.max(row.submittedEpochMs, Math.min(eligible, startedEpochMs ?? eligible))
 }
@@ -362,7 +364,7 @@ export function uid(): number {
   return process.getuid?.() ?? 0
 }
 
-/** `[D-]HH:MM:SS` */
+/** Formats a duration as `[D-]HH:MM:SS`. */
 export function sacctTime(seconds: number): string {
   const days = Math.floor(seconds / 86_400)
   const clock =
@@ -371,14 +373,14 @@ export function sacctTime(seconds: number): string {
   return days > 0 ? `${days}-${clock}` : clock
 }
 
-/** `[D-][HH:]MM:SS.mmm`; thousandths only where there are no hours. */
-function processorTime(ms: number): string {
+/** Formats CPU time as `[D-][HH:]MM:SS.mmm`, with milliseconds only below one hour. */
+function cpuTime(ms: number): string {
   const seconds = Math.floor(ms / 1_000)
   if (seconds >= 3_600) return sacctTime(seconds)
   return `${sacctTime(seconds).slice(3)}.${String(ms % 1_000).padStart(3, '0')}`
 }
 
-/** `[[D-]H:]M:SS` */
+/** Formats a duration as `[[D-]H:]M:SS`. */
 export function squeueTime(seconds: number): string {
   const [days, hours] = [Math.floor(seconds / 86_400), Math.floor(seconds / 3_600) % 24]
   const rest = `${Math.floor(seconds / 60) % 60}:${two(seconds % 60)}`

@@ -1,10 +1,10 @@
-// Reads and writes lists of hosts in Slurm's form, `n[1-3],m5`.
+// Parses and formats Slurm hostlist expressions such as `n[1-3],m5`.
 
 import { badUsage } from '../batch/getopt.ts'
 
 const hostsMax = 65_536
 
-/** @throws when it is not such a list */
+/** @throws if the expression is not a valid hostlist */
 export function hostnames(list: string): readonly string[] {
   return wordsOf(list).flatMap((word) => expand(word, word))
 }
@@ -35,7 +35,7 @@ function expand(word: string, whole: string): readonly string[] {
   return hosts.flatMap((number) => rest.map((end) => `${before}${number}${end}`))
 }
 
-/** Joins neighbours whose names differ only in their last number. */
+/** Builds a hostlist, merging adjacent names that differ only in their trailing number. */
 export function hostlist(hosts: readonly string[]): string {
   const groups: { readonly before: string; readonly width: number; ends: [number, number][] }[] = []
   for (const host of hosts) {

@@ -1,4 +1,4 @@
-// The fields of `squeue --Format`, by the names in squeue(1).
+// Defines the fields of `squeue --Format`, with the names from squeue(1).
 
 import type { Line } from '../batch/rows.ts'
 import { streamFiles } from '../batch/stream-files.ts'
@@ -38,7 +38,7 @@ const file =
   ({ record, row, task }: Line): string =>
     record ? streamFiles(record, row, task ?? 0)[which] : ''
 
-/** Fields without a letter: the title, and the value. */
+/** Heading and value of the fields that have no format letter. */
 const others: Readonly<Record<string, readonly [string, SlurmField['value']]>> = {
   accruetime: ['ACCRUE_TIME', eligibleTime],
   eligibletime: ['ELIGIBLE_TIME', eligibleTime],
@@ -131,9 +131,9 @@ function tres({ row }: Line): string {
 }
 
 export function findLongName(name: string): SlurmField | undefined {
-  const wanted = name.toLowerCase()
-  if (Object.hasOwn(letters, wanted)) return findLetter(letters[wanted]!)
-  const other = Object.hasOwn(others, wanted) ? others[wanted] : undefined
+  const lowerName = name.toLowerCase()
+  if (Object.hasOwn(letters, lowerName)) return findLetter(letters[lowerName]!)
+  const other = Object.hasOwn(others, lowerName) ? others[lowerName] : undefined
   if (other) return { name, squeueTitle: other[0], value: other[1] }
-  return findField(wanted)
+  return findField(lowerName)
 }

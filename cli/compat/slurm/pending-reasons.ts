@@ -1,5 +1,5 @@
-// Maps the reason codes of a waiting job to the nearest of Slurm's, from "Job reason codes" in
-// squeue(1) and "Resource Limits".
+// Maps the reason codes of a pending job to the closest Slurm equivalents, from "Job reason codes"
+// in squeue(1) and "Resource Limits".
 
 import type { WaitReason } from '../../../protocol/rules/jobs/wait-reason.ts'
 
@@ -7,7 +7,7 @@ export const pendingReasons: Readonly<Record<WaitReason, string>> = {
   auction: 'Resources',
   resources: 'Resources',
   witnesses: 'Resources',
-  // Slurm has this for a request that exceeds the nodes of a partition.
+  // Slurm uses this for a request that exceeds the nodes of a partition.
   cores: 'PartitionConfig',
   memory: 'PartitionConfig',
   gpus: 'PartitionConfig',
@@ -19,7 +19,7 @@ export const pendingReasons: Readonly<Record<WaitReason, string>> = {
   gpu_model: 'BadConstraints',
   placement: 'BadConstraints',
   account: 'AccountNotAllowed',
-  // The limit of one job, that of a user or project, and that of the whole home.
+  // Spending limits per job, per user or project, and for the entire home site.
   budget: 'AssocMaxBillingMinutesPerJob',
   too_dear: 'AssocMaxBillingPerJob',
   allowance: 'AssocGrpBillingMinutes',

@@ -1,4 +1,4 @@
-// `squeue` and `sacct`: list jobs in the columns that were asked for, as Slurm prints them.
+// Emulates `squeue` and `sacct`: lists jobs with the requested columns, in Slurm's output format.
 
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, exitCodes } from '../../base/failure.ts'
@@ -21,7 +21,7 @@ import {
 import { findLongName } from './long-names.ts'
 import { instantOf, midnight } from './times.ts'
 
-/** squeue shows a job for so long after its end, as in Slurm. sacct shows it for longer. */
+/** How long squeue shows a finished job, like Slurm's MinJobAge. sacct shows it for longer. */
 const minJobAgeMs = 300_000
 
 const squeueOptions = [
@@ -56,7 +56,7 @@ const squeueOptions = [
   'sibling -',
   'json -',
 ]
-/** These count where no option does. */
+/** Environment variables that provide defaults for options. */
 const squeueVariables: Readonly<Record<string, string>> = {
   SQUEUE_ACCOUNT: 'account',
   SQUEUE_ARRAY: 'array',
@@ -73,56 +73,56 @@ const squeueVariables: Readonly<Record<string, string>> = {
 const squeueFormat = '%.20i %.9P %.8j %.8u %.2t %.10M %.6D %R'
 const squeueLong = '%.20i %.9P %.8j %.8u %.8T %.10M %.9l %.6D %R'
 const squeueStart = '%.20i %.9P %.8j %.8u %.2t %.19S %.6D %20Y %R'
-const squeueRefused = ['steps', 'iterate']
+const squeueUnsupported = ['steps', 'iterate']
 
 export async function squeue(context: Context, args: readonly string[]): Promise<number> {
   const typed = getopt(args, { command: 'squeue', options: squeueOptions })
   const hasFormat = ['format', 'Format', 'long', 'start'].some(typed.has)
-  const asked = withVariables(
+  const parsed = withVariables(
     typed,
     context.terminal.env,
     hasFormat ? { ...squeueVariables, SQUEUE_FORMAT: '', SQUEUE_FORMAT2: '' } : squeueVariables,
   )
-  refuseSome('squeue', asked, squeueRefused)
+  rejectUnsupported('squeue', parsed, squeueUnsupported)
   const now = context.terminal.nowEpochMs()
-  const named = asked.has('jobs') ? splitIds(asked.values('jobs')) : undefined
-  const states = statesAsked(asked.value('states') ?? (asked.has('start') ? 'PD' : undefined))
-  const sites = await sitesOfClusters(context, 'squeue', asked.value('clusters'))
+  const named = parsed.has('jobs') ? splitIds(parsed.values('jobs')) : undefined
+  const states = parseStates(parsed.value('states') ?? (parsed.has('start') ? 'PD' : undefined))
+  const sites = await sitesOfClusters(context, 'squeue', parsed.value('clusters'))
   const { lines, unknown } = await findLines(context, {
     ...(named && { ids: named }),
     state: states === undefined ? 'open' : 'all',
   })
-  const young = lines.filter((line) => now - (line.row.endedEpochMs ?? now) <= minJobAgeMs)
-  if (named && (unknown.length > 0 || young.length === 0) && named.length === 1) {
+  const recent = lines.filter((line) => now - (line.row.endedEpochMs ?? now) <= minJobAgeMs)
+  if (named && (unknown.length > 0 || recent.length === 0) && named.length === 1) {
     const message = 'slurm_load_jobs error: Invalid job id specified'
     throw new CommandFailure(1, 'not_found', message)
   }
-  const order = asked.value('sort') ?? (asked.has('start') ? 'S' : undefined)
+  const order = parsed.value('sort') ?? (parsed.has('start') ? 'S' : undefined)
   const shown = sortedBy(
     order,
-    atSites(asked.has('array') ? eachTask(young) : young, sites).filter((line) =>
-      isAsked(line, asked, states, context),
+    atSites(parsed.has('array') ? eachTask(recent) : recent, sites).filter((line) =>
+      matchesFilters(line, parsed, states, context),
     ),
     now,
   )
-  if (asked.has('json')) {
+  if (parsed.has('json')) {
     await context.terminal.out.write(squeueDocument(shown, now))
     return exitCodes.done
   }
-  const columns = asked.has('Format')
-    ? longColumns(asked.value('Format')!)
+  const columns = parsed.has('Format')
+    ? longColumns(parsed.value('Format')!)
     : letterColumns(
-        asked.value('format') ??
-          (asked.has('start') ? squeueStart : asked.has('long') ? squeueLong : squeueFormat),
+        parsed.value('format') ??
+          (parsed.has('start') ? squeueStart : parsed.has('long') ? squeueLong : squeueFormat),
       )
   const instant = instantWriter(context)
   const table = (cluster: string | undefined, own: readonly Line[]): string =>
     [
-      ...(asked.has('noheader')
+      ...(parsed.has('noheader')
         ? []
         : [
             ...(cluster === undefined ? [] : [`CLUSTER: ${cluster}`]),
-            ...(asked.has('long') ? [dateLine(now)] : []),
+            ...(parsed.has('long') ? [dateLine(now)] : []),
             columns.line((field) => field.squeueTitle ?? field.name.toUpperCase()),
           ]),
       ...own.map((line) =>
@@ -140,13 +140,13 @@ export async function squeue(context: Context, args: readonly string[]): Promise
               shown.filter(({ cluster }) => cluster === site),
             ),
           )
-          .join(asked.has('noheader') ? '' : '\n')
-      : table(asked.value('clusters'), shown),
+          .join(parsed.has('noheader') ? '' : '\n')
+      : table(parsed.value('clusters'), shown),
   )
   return exitCodes.done
 }
 
-/** `-S i,-t`: sorts by the letters of --format. A minus puts the largest first. */
+/** Implements `-S i,-t`: sorts by --format letters. A minus sign sorts in descending order. */
 function sortedBy(keys: string | undefined, lines: readonly Line[], now: number): readonly Line[] {
   if (keys === undefined) return lines
   const order = keys.split(',').map((key) => {
@@ -169,13 +169,13 @@ function sortedBy(keys: string | undefined, lines: readonly Line[], now: number)
   })
 }
 
-function refuseSome(command: string, asked: Parsed, names: readonly string[]): void {
-  const found = names.find((name) => asked.has(name))
-  if (found) throw badUsage(command, `--${found} is not answered by gridnode`)
+function rejectUnsupported(command: string, parsed: Parsed, names: readonly string[]): void {
+  const found = names.find((name) => parsed.has(name))
+  if (found) throw badUsage(command, `--${found} is not supported by gridnode`)
 }
 
-/** Undefined: the jobs that have not ended. */
-function statesAsked(text: string | undefined): ReadonlySet<string> | 'all' | undefined {
+/** Parses a state filter. Returns undefined if there is none, which selects unfinished jobs. */
+function parseStates(text: string | undefined): ReadonlySet<string> | 'all' | undefined {
   if (text === undefined) return undefined
   const words = text
     .toUpperCase()
@@ -184,22 +184,22 @@ function statesAsked(text: string | undefined): ReadonlySet<string> | 'all' | un
   return words.includes('ALL') ? 'all' : new Set(words)
 }
 
-function isAsked(
+function matchesFilters(
   line: Line,
-  asked: Parsed,
+  parsed: Parsed,
   states: ReadonlySet<string> | 'all' | undefined,
   context: Context,
 ): boolean {
   const among = (name: string, value: string): boolean =>
-    !asked.has(name) || asked.values(name).some((text) => text.split(',').includes(value))
-  const ofAccount = [...asked.values('account'), ...asked.values('accounts')].flatMap((text) =>
+    !parsed.has(name) || parsed.values(name).some((text) => text.split(',').includes(value))
+  const ofAccount = [...parsed.values('account'), ...parsed.values('accounts')].flatMap((text) =>
     text.toLowerCase().split(','),
   )
   const { short, long } = slurmStates[line.state]
   const inState =
     states === 'all' ||
     (states === undefined ? !endedStates.has(line.state) : states.has(short) || states.has(long))
-  const mine = !asked.has('me') || isOwn(context, line)
+  const mine = !parsed.has('me') || isOwn(context, line)
   return (
     inState &&
     mine &&
@@ -216,7 +216,9 @@ interface Columns {
   line(cell: (field: SlurmField) => string): string
 }
 
-/** `%i`, `%.18i` (right), `%-8j`, with any text between. */
+/**
+ * Parses a format with fields such as `%i`, `%.18i` (right-aligned) and `%-8j`, and literal text.
+ */
 function letterColumns(format: string): Columns {
   const parts = [...format.matchAll(/%(\.?)(-?\d*)([A-Za-z%])|([^%]+|%)/g)].map((match) => {
     const [whole, right, width, letter, text] = match
@@ -232,8 +234,8 @@ function letterColumns(format: string): Columns {
 }
 
 /**
- * `jobid,state:20,name:.30,user:|`: a width, and the character that ends the field. With only a
- * colon the value is not padded.
+ * Parses a format such as `jobid,state:20,name:.30,user:|`. Each field may have a width and a
+ * suffix. With a bare colon, the value is not padded.
  */
 function longColumns(format: string): Columns {
   const parts = format
@@ -251,20 +253,20 @@ function longColumns(format: string): Columns {
   }
 }
 
-interface Place {
+interface ColumnLayout {
   readonly field: SlurmField
-  /** 0: not padded. */
+  /** 0 disables padding. */
   readonly width: number
   readonly right: boolean
 }
 
-function fitted(text: string, { field, width, right }: Place): string {
+function fitted(text: string, { field, width, right }: ColumnLayout): string {
   if (width === 0) return text
   const cut = isWhole(field, text) ? text : text.slice(0, Math.abs(width))
   return right ? cut.padStart(width) : cut.padEnd(Math.abs(width))
 }
 
-/** Whether the value must not be cut. For a waiting array, the list of its tasks may be. */
+/** Returns whether the value must not be truncated. A pending array's task list may be. */
 function isWhole({ whole }: SlurmField, text: string): boolean {
   return whole === true && !text.includes('[')
 }
@@ -301,46 +303,46 @@ const sacctOptions = [
   'allclusters L',
   'json -',
 ]
-const sacctRefused = ['completion']
+const sacctUnsupported = ['completion']
 const sacctFormat = 'JobID,JobName,Partition,Account,AllocCPUS,State,ExitCode'
 
 export async function sacct(context: Context, args: readonly string[]): Promise<number> {
-  const asked = withVariables(
+  const parsed = withVariables(
     getopt(args, { command: 'sacct', options: sacctOptions }),
     context.terminal.env,
     { SACCT_FORMAT: 'format' },
   )
-  refuseSome('sacct', asked, sacctRefused)
-  if (asked.has('helpformat')) {
+  rejectUnsupported('sacct', parsed, sacctUnsupported)
+  if (parsed.has('helpformat')) {
     await context.terminal.out.write(fieldNames())
     return exitCodes.done
   }
   const now = context.terminal.nowEpochMs()
-  const named = asked.has('jobs')
-    ? splitIds(asked.values('jobs')).map((id) => id.replace(/\.(batch|extern|\d+)$/, ''))
+  const named = parsed.has('jobs')
+    ? splitIds(parsed.values('jobs')).map((id) => id.replace(/\.(batch|extern|\d+)$/, ''))
     : undefined
-  const states = statesAsked(asked.value('state'))
-  const mine = !named && !asked.has('user') && !asked.has('allusers')
+  const states = parseStates(parsed.value('state'))
+  const mine = !named && !parsed.has('user') && !parsed.has('allusers')
   const { lines } = await findLines(context, {
     ...(named && { ids: named }),
     state: 'all',
     ...(mine && { user: userName(context.terminal) }),
   })
-  const from = instantOf(asked.value('starttime'), named ? 0 : midnight(now), now)
-  const until = instantOf(asked.value('endtime'), Infinity, now)
-  const sites = await sitesOfClusters(context, 'sacct', asked.value('clusters'))
-  const shown = atSites(asked.has('array') ? eachTask(lines) : lines, sites)
+  const from = instantOf(parsed.value('starttime'), named ? 0 : midnight(now), now)
+  const until = instantOf(parsed.value('endtime'), Infinity, now)
+  const sites = await sitesOfClusters(context, 'sacct', parsed.value('clusters'))
+  const shown = atSites(parsed.has('array') ? eachTask(lines) : lines, sites)
     .filter(
       (line) =>
         (line.row.endedEpochMs ?? Infinity) >= from &&
         line.row.submittedEpochMs <= until &&
-        isAsked(line, asked, states ?? 'all', context),
+        matchesFilters(line, parsed, states ?? 'all', context),
     )
     .toSorted((a, b) => a.row.submittedEpochMs - b.row.submittedEpochMs)
-  const format = asked.has('brief')
+  const format = parsed.has('brief')
     ? 'JobID,State,ExitCode'
-    : (asked.value('format') ?? sacctFormat)
-  if (asked.has('json')) {
+    : (parsed.value('format') ?? sacctFormat)
+  if (parsed.has('json')) {
     await context.terminal.out.write(sacctDocument(shown, now))
     return exitCodes.done
   }
@@ -354,9 +356,9 @@ export async function sacct(context: Context, args: readonly string[]): Promise<
       const wide = width === undefined ? (field.sacctWidth ?? 10) : Number(width)
       return { field, title: field.name, width: wide }
     })
-  const parsable = asked.has('parsable2') || asked.has('parsable')
-  const between = asked.value('delimiter') ?? '|'
-  const tail = asked.has('parsable') && !asked.has('parsable2') ? between : ''
+  const parsable = parsed.has('parsable2') || parsed.has('parsable')
+  const between = parsed.value('delimiter') ?? '|'
+  const tail = parsed.has('parsable') && !parsed.has('parsable2') ? between : ''
   const print = (cells: readonly string[]): string =>
     parsable
       ? `${cells.join(between)}${tail}\n`
@@ -371,7 +373,7 @@ export async function sacct(context: Context, args: readonly string[]): Promise<
           })
           .join(' ')} \n`
   let text = ''
-  if (!asked.has('noheader')) {
+  if (!parsed.has('noheader')) {
     text += print(columns.map(({ title }) => title))
     if (!parsable) text += print(columns.map(({ width }) => '-'.repeat(Math.abs(width))))
   }
@@ -383,7 +385,7 @@ export async function sacct(context: Context, args: readonly string[]): Promise<
   return exitCodes.done
 }
 
-/** Prints four names on a line, as callers expect that ask for all of them. */
+/** Lists the field names four to a line, as callers of `--helpformat` expect. */
 function fieldNames(): string {
   const names = slurmFields.map(({ name }) => name).toSorted()
   const rows = names.flatMap((_, at) => (at % 4 === 0 ? [names.slice(at, at + 4)] : []))
@@ -398,14 +400,14 @@ function fieldNames(): string {
     .join('')
 }
 
-/** SLURM_TIME_FORMAT=%s asks for seconds since 1970. Other formats are ignored. */
+/** SLURM_TIME_FORMAT=%s selects seconds since the epoch. Other formats are ignored. */
 function instantWriter({ terminal }: Context): (text: string) => string {
   if (terminal.env['SLURM_TIME_FORMAT'] !== '%s') return (text) => text
   const pattern = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d$/
   return (text) => (pattern.test(text) ? String(new Date(text).getTime() / 1_000) : text)
 }
 
-/** As ctime(3) writes it: `Fri Nov 20 19:50:17 2026`, the day with a blank before it. */
+/** Formats a time as ctime(3) does: `Fri Nov 20 19:50:17 2026`, with a space-padded day. */
 function dateLine(epochMs: number): string {
   const [weekday, month, day = '', year, time] = new Date(epochMs).toString().split(' ')
   return [weekday, month, day.replace(/^0/, ' '), time, year].join(' ')

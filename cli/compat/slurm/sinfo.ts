@@ -1,4 +1,4 @@
-// `sinfo`: shows each site as a node of the one partition.
+// Emulates `sinfo`: shows each site as a node of a single partition.
 
 import type { OfferRow } from '../../../node/http/api/jobs.ts'
 import type { Context } from '../../base/command.ts'
@@ -18,7 +18,7 @@ export function nodeState(row: OfferRow): string {
   return row.coresFree === 0 ? 'allocated' : 'mixed'
 }
 
-/** `gpu:4`, or `gpu:a100:4` if all GPUs of the site are of one model. */
+/** Returns `gpu:4`, or `gpu:a100:4` if all GPUs at the site are the same model. */
 export function gres({ gpusTotal = 0, attributes: { gpu_model: model } }: OfferRow): string {
   if (gpusTotal === 0) return '(null)'
   return /^[\w.-]+$/.test(String(model ?? '')) ? `gpu:${model}:${gpusTotal}` : `gpu:${gpusTotal}`
@@ -50,7 +50,7 @@ const shortStates: Readonly<Record<string, string>> = {
   mixed: 'mix',
 }
 
-/** The letter for --format, the name for --Format, and the title. */
+/** The --format letter, the --Format name, and the heading of each field. */
 const fields: readonly (readonly [letter: string, name: string, title: string])[] = [
   ['P', 'Partition', 'PARTITION'],
   ['R', 'PartitionName', 'PARTITION'],
@@ -101,17 +101,17 @@ const fields: readonly (readonly [letter: string, name: string, title: string])[
 
 export async function sinfo(context: Context, args: readonly string[]): Promise<number> {
   const typed = getopt(args, { command: 'sinfo', options: sinfoOptions })
-  const asked =
+  const parsed =
     typed.has('Format') || typed.has('format') || typed.has('summarize')
       ? typed
       : withVariables(typed, context.terminal.env, { SINFO_FORMAT: 'format' })
-  const partitions = asked.value('partition')?.split(',')
-  const states = asked.value('states')?.toLowerCase().split(',')
-  const names = asked.value('nodes')?.split(',')
+  const partitions = parsed.value('partition')?.split(',')
+  const states = parsed.value('states')?.toLowerCase().split(',')
+  const names = parsed.value('nodes')?.split(',')
   const sites: readonly string[] | undefined = await sitesOfClusters(
     context,
     'sinfo',
-    asked.value('clusters'),
+    parsed.value('clusters'),
   )
   const offers = (await offersOf(context)).filter((row) => {
     const state = nodeState(row)
@@ -120,23 +120,27 @@ export async function sinfo(context: Context, args: readonly string[]): Promise<
       (!names || names.includes(row.site)) &&
       (!sites || sites.includes(row.site)) &&
       (!states || states.some((one) => one === state || one === shortStates[state])) &&
-      (!asked.has('dead') || !row.up) &&
-      (!asked.has('responding') || row.up)
+      (!parsed.has('dead') || !row.up) &&
+      (!parsed.has('responding') || row.up)
     )
   })
-  const whole = asked.has('summarize')
-  const format = asked.has('Format')
-    ? longFormat(asked.value('Format')!)
-    : (asked.value('format') ??
-      (whole
+  const isSummary = parsed.has('summarize')
+  const format = parsed.has('Format')
+    ? longFormat(parsed.value('Format')!)
+    : (parsed.value('format') ??
+      (isSummary
         ? '%9P %.5a %.10l %.16F %N'
-        : asked.has('Node')
+        : parsed.has('Node')
           ? '%N %.6D %.9P %6t'
           : '%9P %.5a %.10l %.6D %.6t %N'))
-  // As in Slurm, nodes share a line only if they have the same GRES, where that is shown.
+  // As in Slurm, if GRES is shown, nodes share a line only if their GRES is the same.
   const hasGres = /%\.?-?\d*G/.test(format)
   const groups = Map.groupBy(offers, (row) =>
-    whole ? '' : asked.has('Node') ? row.site : `${nodeState(row)} ${hasGres ? gres(row) : ''}`,
+    isSummary
+      ? ''
+      : parsed.has('Node')
+        ? row.site
+        : `${nodeState(row)} ${hasGres ? gres(row) : ''}`,
   )
   const print = (cells: Readonly<Record<string, string>>): string =>
     format
@@ -149,12 +153,12 @@ export async function sinfo(context: Context, args: readonly string[]): Promise<
       })
       .trimEnd()
   const titles = Object.fromEntries(fields.map(([letter, , title]) => [letter, title]))
-  const lines = [...(asked.has('noheader') ? [] : [titles]), ...[...groups.values()].map(cellsOf)]
+  const lines = [...(parsed.has('noheader') ? [] : [titles]), ...[...groups.values()].map(cellsOf)]
   await context.terminal.out.write(lines.map((cells) => `${print(cells)}\n`).join(''))
   return exitCodes.done
 }
 
-/** `partition:20,nodes:.6` as a value of --format. */
+/** Converts a --Format value such as `partition:20,nodes:.6` to a --format string. */
 function longFormat(text: string): string {
   return text
     .split(',')

@@ -1,4 +1,4 @@
-// `sbatch`: submits a job, and prints only the one line that its callers read.
+// Emulates `sbatch`: submits a job, and prints only the single line that its callers parse.
 
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, exitCodes } from '../../base/failure.ts'
@@ -12,13 +12,13 @@ export async function sbatch(context: Context, args: readonly string[]): Promise
   const { switches } = directives
   const { out, err } = context.terminal
   if (switches.testOnly) {
-    await err.write('sbatch: Job can be described; where it runs is decided when it is submitted\n')
+    await err.write('sbatch: Job is valid; its site is selected at submission\n')
     return exitCodes.done
   }
   const sites = await sitesOfClusters(context, 'sbatch', switches.clusters)
   const options = { ...job.options, ...(sites && { sites }) }
   const { id } = await submitBatch(context, { ...job, options })
-  // Among several sites the auction decides later, so the federation stands for them.
+  // With several sites, the auction decides later, so report the federation as the cluster.
   const cluster =
     switches.clusters === undefined ? undefined : sites?.length === 1 ? sites[0] : federationCluster
   const line = switches.parsable
@@ -28,12 +28,12 @@ export async function sbatch(context: Context, args: readonly string[]): Promise
   return switches.wait ? waitForJob(context, id) : exitCodes.done
 }
 
-/** Clients look for this command before they submit. The srun in job scripts is another one. */
+/** Exists because clients check for srun before they submit. Job scripts use a different srun. */
 export function srun(): Promise<number> {
   throw new CommandFailure(
     1,
     'unsupported',
-    'srun: error: gridnode runs no interactive jobs; ' +
-      'within a script that is handed in with sbatch srun works as usual',
+    'srun: error: interactive jobs are not supported; srun works as usual inside a script ' +
+      'submitted with sbatch',
   )
 }

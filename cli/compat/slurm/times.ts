@@ -1,4 +1,4 @@
-// Reads times in the forms of sacct, in local time.
+// Parses the time formats that sacct accepts, in the local time zone.
 
 import { badUsage } from '../batch/getopt.ts'
 
@@ -17,8 +17,8 @@ const clocks: Readonly<Record<string, number>> = {
 const clockText = '(\\d{1,2}):(\\d{2})(?::(\\d{2}))?(?:\\s*([AP]M))?'
 
 /**
- * `HH:MM[:SS][AM|PM]`, `MMDD[YY]`, `MM/DD[/YY]`, `MM.DD[.YY]` and `YYYY-MM-DD`, each date with or
- * without a time, `noon` and the like, `now[{+|-}N[unit]]`.
+ * Parses `HH:MM[:SS][AM|PM]`; the dates `MMDD[YY]`, `MM/DD[/YY]`, `MM.DD[.YY]` and `YYYY-MM-DD`,
+ * each with an optional time; keywords such as `noon`; and `now[{+|-}N[unit]]`.
  */
 export function instantOf(text: string | undefined, otherwise: number, now: number): number {
   if (text === undefined) return otherwise
