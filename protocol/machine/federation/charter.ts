@@ -1,5 +1,5 @@
-// Spreads the federation's policy and the allocations that its authorities grant. Peers compare one
-// hash of all these statements, and send what the other lacks.
+// Distributes the charter: the federation policy and the allocations granted by its authorities.
+// Peers compare a single hash of all these statements and send them when the hashes differ.
 
 import { sha256Hex } from '../../base/crypto.ts'
 import { compareBytes, type Hash, type SiteName } from '../../base/ids.ts'
@@ -23,7 +23,7 @@ import type { MessageOf } from '../model/messages.ts'
 import type { CoreTables } from '../model/tables.ts'
 import { answer, count, send, type Turn } from '../model/turn.ts'
 
-/** One hash over all policies and allocations, for peers to compare. */
+/** Returns a hash of all policies and allocations, for comparison with peers. */
 export function charterDigest(view: View<CoreTables>): Hash {
   const sids = [...view.entries('charter')].map(([sid]) => sid)
   return sha256Hex(sids.sort(compareBytes).join('\n'))
@@ -38,14 +38,16 @@ export function sendCharter(turn: Turn, to: SiteName): void {
   }
 }
 
-/** [CHARTER-1] An allocation may arrive before the policy that allows it. Then it arrives again. */
+/** [CHARTER-1] An allocation that arrives before the policy permitting it is resent later. */
 export function onCharter(turn: Turn, from: SiteName, message: MessageOf<'charter'>): void {
   for (const note of message.notes) {
     const parsed = parseStatement(note)
     if (!parsed.ok || turn.view.get('charter', parsed.value.sid)) continue
     const { statement } = parsed.value
     if (isLost(turn, note, parsed.value)) {
-      const detail = `it has shown a ${statement.kind} of ours that our ledger lacks`
+      const detail =
+        `it presented a ${statement.kind} signed by this site that is missing from the local ` +
+        'ledger'
       return quarantine(turn, from, detail)
     }
     const isCharter =
@@ -54,11 +56,13 @@ export function onCharter(turn: Turn, from: SiteName, message: MessageOf<'charte
     const logged = isCharter ? logPublic(turn.view, turn.self.site, note) : undefined
     if (logged && !logged.ok) onStatementRefused(turn, note, logged.refusal)
     if (!logged?.ok) count(turn, 'charter_refused')
-    else keep(turn, logged.value.sid, note)
+    else storeNote(turn, logged.value.sid, note)
   }
 }
 
-/** [RECOVER-1] Whether it is a statement of ours, of this epoch, that our log lacks. */
+/**
+ * [RECOVER-1] Returns whether this site issued the statement in this epoch but has no record of it.
+ */
 function isLost({ view, self }: Turn, note: string, { statement, sid }: ParsedStatement): boolean {
   if (statement.kind === 'federation' || statement.from !== self.site) return false
   if (statement.e < openHead(view).epoch) return false
@@ -66,18 +70,18 @@ function isLost({ view, self }: Turn, note: string, { statement, sid }: ParsedSt
   return known?.sid !== sid && isOwnStatement(view, self.site, note)
 }
 
-function keep({ view }: Turn, sid: string, note: string): void {
+function storeNote({ view }: Turn, sid: string, note: string): void {
   view.put('charter', sid, { note, order: [...view.entries('charter')].length })
 }
 
-/** The founder's operator sets the terms of the federation. */
+/** Sets the federation policy at the request of the founding site's operator. */
 export function onPolicyRequested(turn: Turn, event: EventOf<'policyRequested'>): void {
   const { view } = turn
-  const unauthenticated = [...event.policy.witnesses, ...event.policy.authorities].find(
+  const nonMember = [...event.policy.witnesses, ...event.policy.authorities].find(
     (site) => !isMember(view, site),
   )
-  if (unauthenticated !== undefined) {
-    return refused(turn, event.request, 'not_member', `${unauthenticated} is not a member`)
+  if (nonMember !== undefined) {
+    return refused(turn, event.request, 'not_member', `${nonMember} is not a member`)
   }
   const retired = [...event.policy.witnesses, ...event.policy.authorities].find((site) =>
     isRetired(view, site),
@@ -89,7 +93,7 @@ export function onPolicyRequested(turn: Turn, event: EventOf<'policyRequested'>)
   issue(turn, event.request, { kind: 'policy', about: 'federation', version, ...event.policy })
 }
 
-/** The operator of an authority grants a member an allocation. */
+/** Grants an allocation to a member at the request of an authority's operator. */
 export function onGrantRequested(turn: Turn, event: EventOf<'grantRequested'>): void {
   if (!isMember(turn.view, event.grant.grantee)) {
     const detail = `${event.grant.grantee} is not a member; see gridnode peers`
@@ -104,20 +108,20 @@ export function onGrantRequested(turn: Turn, event: EventOf<'grantRequested'>): 
 function issue(
   turn: Turn,
   request: string,
-  said:
+  fields:
     | ({ readonly kind: 'policy' } & FederationPolicy)
     | ({ readonly kind: 'grant' } & GrantFields),
 ): void {
   const { view, self, now } = turn
-  const silent = whyNoPublicStatements(turn)
-  if (silent) return refused(turn, request, silent.reason, silentWords[silent.reason])
-  const issued = issueStatement(view, self.signer, { ...said, to: everybody, at: now })
+  const notReady = whyNoPublicStatements(turn)
+  if (notReady) return refused(turn, request, notReady.reason, notReadyMessages[notReady.reason])
+  const issued = issueStatement(view, self.signer, { ...fields, to: everybody, at: now })
   if (!issued.ok) {
     const detail = 'detail' in issued.refusal ? issued.refusal.detail : issued.refusal.reason
     return refused(turn, request, issued.refusal.reason, detail)
   }
-  keep(turn, issued.value.sid, issued.value.note)
-  // What else a neighbour lacks it gets with the next summary [CHARTER-1].
+  storeNote(turn, issued.value.sid, issued.value.note)
+  // Neighbors receive any other missing statements after the next summary [CHARTER-1].
   const notes = [issued.value.note]
   for (const [peer] of view.entries('links')) {
     send(turn, peer as SiteName, { kind: 'charter', notes })
@@ -125,9 +129,9 @@ function issue(
   answer(turn, request, { kind: 'done', detail: issued.value.sid })
 }
 
-const silentWords: Readonly<Record<NotReady['reason'], string>> = {
-  quarantine: 'this site is in quarantine: gridnode ledger recover',
-  not_heard: 'no peer has yet shown how much it holds of our ledger: try again in half a minute',
+const notReadyMessages: Readonly<Record<NotReady['reason'], string>> = {
+  quarantine: 'this site is in quarantine; run gridnode ledger recover',
+  not_heard: "no peer has confirmed the state of this site's ledger yet; try again in 30 seconds",
 }
 
 function refused(turn: Turn, request: string, code: string, detail: string): void {

@@ -1,5 +1,5 @@
-// Decides what happens to a note that arrives by gossip: accept it and pass it on, ignore it, or
-// reject it and blame the peer that passed it on. [GOSSIP-1] [GOSSIP-2]
+// Validates notes received by gossip. A note is accepted and forwarded, ignored, or rejected, which
+// penalizes the peer that forwarded it. [GOSSIP-1] [GOSSIP-2]
 
 import { parseSealed, verifySealed } from '../../base/envelope.ts'
 import type { SiteName } from '../../base/ids.ts'
@@ -25,47 +25,49 @@ export type GossipJudgement =
 
 export interface Heard {
   readonly topic: GossipTopic
-  /** Its author, by the signature of the gossip message. */
+  /** The author, as authenticated by the signature of the gossip message. */
   readonly from: SiteName
   readonly note: string
   readonly nowEpochMs: number
 }
 
-export function judgeGossip(view: View<CoreTables>, self: Self, heard: Heard): GossipJudgement {
-  return heard.topic === 'offers' ? judgeOffer(view, self, heard) : judgeCall(view, self, heard)
+export function judgeGossip(view: View<CoreTables>, self: Self, message: Heard): GossipJudgement {
+  return message.topic === 'offers'
+    ? judgeOffer(view, self, message)
+    : judgeCall(view, self, message)
 }
 
-function judgeOffer(view: View<CoreTables>, self: Self, heard: Heard): GossipJudgement {
-  const considered = considerOffer(heard.note, offerContext(view, self, heard.nowEpochMs))
+function judgeOffer(view: View<CoreTables>, self: Self, message: Heard): GossipJudgement {
+  const considered = considerOffer(message.note, offerContext(view, self, message.nowEpochMs))
   if (considered.ok) {
     const kept = considered.value
-    if (kept.offer.site !== heard.from) return { verdict: 'reject' }
+    if (kept.offer.site !== message.from) return { verdict: 'reject' }
     return { verdict: 'accept', event: { kind: 'offerHeard', kept } }
   }
   switch (considered.refusal.reason) {
     case 'not_newer':
     case 'expired':
       return { verdict: 'ignore' }
-    // The admission of a new site may not have reached us yet.
+    // The admission of a new site may not have arrived yet.
     case 'wrong_author':
       return { verdict: 'ignore' }
     default:
-      return notUnderstood(view, self, heard)
+      return judgeUnreadable(view, self, message)
   }
 }
 
-function judgeCall(view: View<CoreTables>, self: Self, heard: Heard): GossipJudgement {
-  const { from, note } = heard
+function judgeCall(view: View<CoreTables>, self: Self, message: Heard): GossipJudgement {
+  const { from, note } = message
   const verifier = verifierOf(view, from)
   if (!verifier) return { verdict: 'ignore' }
   const read = readAnnouncement(note, { federation: self.federation, from, verifier })
   return read.ok
     ? { verdict: 'accept', event: { kind: 'callHeard', from, note } }
-    : notUnderstood(view, self, heard)
+    : judgeUnreadable(view, self, message)
 }
 
-/** A site of a later version may write notes that we cannot read. That is nobody's fault. */
-function notUnderstood(
+/** Ignores an authentic but unreadable note without penalty: its author may run a later version. */
+function judgeUnreadable(
   view: View<CoreTables>,
   self: Self,
   { topic, from, note }: Heard,

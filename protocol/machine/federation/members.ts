@@ -1,5 +1,5 @@
-// Admits new sites and keeps the member list up to date with the other members. Any member may
-// sponsor, and everybody checks the chain of admissions from the founder [PEER-1].
+// Admits new sites and synchronizes the member list with the other members. Any member may sponsor
+// a site, and every member verifies the chain of admissions from the founder [PEER-1].
 
 import type { SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
@@ -27,7 +27,7 @@ import { onOldStatement } from '../ledger/evidence-search.ts'
 import {
   hasUnissuedEvidence,
   issueEvidenceAbout,
-  onPeerDown as forgetShown,
+  onPeerDown as clearSentEvidence,
   sendEvidenceKnown,
 } from '../ledger/evidence.ts'
 import { visitWitness } from '../ledger/head-visits.ts'
@@ -49,7 +49,7 @@ import { isQuarantined, quarantine } from '../links/quarantine.ts'
 import {
   isMesh,
   isNear,
-  onPeerDown as keepReached,
+  onPeerDown as reconnectIfOpen,
   onPeerUp as noteReached,
   reachOpen,
   seekClosers,
@@ -64,14 +64,14 @@ import { charterDigest, sendCharter } from './charter.ts'
 import { forgetOffers } from './offers.ts'
 
 const exchangeMs = 15_000
-/** A message with more members is for a site that catches up, and is not passed on. */
+/** A message with more members than this is a catch-up for one site and is not forwarded. */
 const newsMax = 8
-/** The first connections after a start compare all members, later ones one page. */
-const wholeUpTo = 3
-/** Leaves room for the message's other bytes, in any alphabet. */
+/** The first links after startup compare the full member list; later links compare one page. */
+const fullSyncLinks = 3
+/** Leaves space for the rest of the message, even with multibyte characters. */
 const membersCharactersMax = limits.messageBytes / 4
-/** Leaves room for later keys, and for escaped line ends. */
-const answerCharactersMax = limits.messageBytes / 2
+/** Leaves space for key renewals and escaped newlines. */
+const responseCharactersMax = limits.messageBytes / 2
 
 export function onStarted(turn: Turn, event: EventOf<'started'>): void {
   turn.view.put('addresses', 'own', event.addresses)
@@ -90,29 +90,29 @@ export function onPeerUp(turn: Turn, site: SiteName): void {
   turn.view.put('links', site, { up: true, sentThrough: 0, heard: false, told: false })
   noteReached(turn, site)
   if (turn.view.get('departed', site)?.kind === 'closed') turn.view.remove('departed', site)
-  // Other sites link for a purpose, and learn the rest from their own neighbours.
+  // Non-neighbors link for a specific purpose and synchronize with their own neighbors.
   if (isNear(turn, site)) {
-    // First of all: an old database must be found out before it issues anything.
+    // This comes first: a stale database must be detected before it issues any statement.
     askHead(turn, site)
     const links = [...turn.view.entries('links')].length
-    sendSummary(turn, site, links <= wholeUpTo ? everySite : pageOf(turn.view, links))
+    sendSummary(turn, site, links <= fullSyncLinks ? everySite : pageOf(turn.view, links))
     sendEvidenceKnown(turn, site)
   } else {
     passHeads(turn, site)
     if (isChallenged(turn, site)) askHead(turn, site)
   }
-  // The config may have changed since the peer was heard.
+  // The configuration may have changed since the peer's counter was received.
   if (turn.view.get('heardPeers', site)) grantCredit(turn, site)
   deliverOnUp(turn, site)
 }
 
 export function onPeerDown(turn: Turn, site: SiteName): void {
   turn.view.remove('links', site)
-  forgetShown(turn, site)
-  keepReached(turn, site)
+  clearSentEvidence(turn, site)
+  reconnectIfOpen(turn, site)
 }
 
-/** [DIRECTORY-2] Compares with one neighbour after the other, so that the cost does not grow. */
+/** [DIRECTORY-2] Synchronizes with one neighbor per round, so that the cost stays constant. */
 export function onExchange(turn: Turn): void {
   setTimer(turn, 'exchange/', turn.now + exchangeMs)
   const round = Math.floor(turn.now / exchangeMs)
@@ -122,7 +122,7 @@ export function onExchange(turn: Turn): void {
   seekClosers(turn, page)
   visitWitness(turn, round)
   const names = rosterOf(turn.view)
-  // After a start the time decides who is the first.
+  // After startup, the current time selects the first neighbor.
   const last = turn.view.get('exchanged', 'last') ?? names[round % names.length] ?? ''
   const next = nextUp(turn.view, last, (site) => isNear(turn, site))
   if (!next) return
@@ -131,7 +131,7 @@ export function onExchange(turn: Turn): void {
   sendEvidenceKnown(turn, next)
   askHead(turn, next)
   passHeads(turn, next)
-  // [DELIVER-3] The peer's counter may have been lost, and without it no work is begun.
+  // [DELIVER-3] The peer's counter may have been lost, and no work starts without it.
   if (!turn.view.get('heardPeers', next)) askCounter(turn, next)
 }
 
@@ -149,57 +149,57 @@ export function onSummary(turn: Turn, from: SiteName, message: MessageOf<'summar
 }
 
 function sendMembers(turn: Turn, to: SiteName, page: Page): void {
-  let [group, characters]: [Told[], number] = [[], 0]
+  let [group, characters]: [MemberEntry[], number] = [[], 0]
   for (const site of namesOn(turn.view, page)) {
-    const told = toldOf(turn.view.get('members', site)!)
-    const size = charactersOf(told)
+    const entry = memberEntryOf(turn.view.get('members', site)!)
+    const size = charactersOf(entry)
     if (group.length === 200 || (group.length > 0 && characters + size > membersCharactersMax)) {
       send(turn, to, { kind: 'members', members: group })
       ;[group, characters] = [[], 0]
     }
-    group.push(told)
+    group.push(entry)
     characters += size
   }
   if (group.length > 0) send(turn, to, { kind: 'members', members: group })
 }
 
-/** Sends our own membership, with every epoch that we have begun. */
+/** Sends this site's membership record, including all of its epochs. */
 export function sendOwnMember(turn: Turn, to: SiteName): void {
   const own = turn.view.get('members', turn.self.site)
-  if (own) send(turn, to, { kind: 'members', members: [toldOf(own)] })
+  if (own) send(turn, to, { kind: 'members', members: [memberEntryOf(own)] })
 }
 
-type Told = MessageOf<'members'>['members'][number]
+type MemberEntry = MessageOf<'members'>['members'][number]
 
-function toldOf({ genesis, policy, addresses, renewals }: MemberRecord): Told {
+function memberEntryOf({ genesis, policy, addresses, renewals }: MemberRecord): MemberEntry {
   return { genesis, policy, addresses: readAddresses(addresses), renewals }
 }
 
-/** Members that another member passes on. Each of them is checked. */
+/** Handles a member list forwarded by another member. Every entry is verified. */
 export function onMembers(turn: Turn, from: SiteName, message: MessageOf<'members'>): void {
-  // A sponsor may come after the site that it admitted. So the list is read again while something
-  // new is found; the rest comes with the next list.
+  // A sponsor may be listed after the site that it admitted, so the list is rescanned while it
+  // yields new members. Any remaining entries are picked up from the next list.
   let waiting = message.members
   const before = waiting.map((member) => renewalsKnown(turn, member))
-  for (let learnt = true, turns = 0; learnt && waiting.length > 0 && turns < 16; turns++) {
-    // Its later keys may have admitted the members after it.
+  for (let learned = true, turns = 0; learned && waiting.length > 0 && turns < 16; turns++) {
+    // A renewed key of this member may have signed the admissions that follow.
     const left = waiting.filter((member) => {
       const isKnown = learnMember(turn, member)
       if (isKnown) renew(turn, from, member)
       return !isKnown
     })
-    learnt = left.length < waiting.length
+    learned = left.length < waiting.length
     waiting = left
   }
   for (const _ of waiting) count(turn, 'member_refused')
   if (waiting.length < message.members.length) turn.effects.push({ kind: 'connectMembers' })
-  const isNews = (member: Told, at: number): boolean =>
+  const isNews = (member: MemberEntry, at: number): boolean =>
     renewalsKnown(turn, member) > (before[at] ?? -1)
-  if (before.length <= newsMax) passOn(turn, from, message.members.filter(isNews))
+  if (before.length <= newsMax) forward(turn, from, message.members.filter(isNews))
 }
 
-/** [PEER-6] Where not all are linked to all, news go from neighbour to neighbour. */
-function passOn(turn: Turn, from: SiteName, news: readonly Told[]): void {
+/** [PEER-6] Forwards membership changes to neighbors when the federation is not a full mesh. */
+function forward(turn: Turn, from: SiteName, news: readonly MemberEntry[]): void {
   if (news.length === 0 || isMesh(turn)) return
   for (const [peer] of turn.view.entries('links')) {
     const site = peer as SiteName
@@ -207,49 +207,49 @@ function passOn(turn: Turn, from: SiteName, news: readonly Told[]): void {
   }
 }
 
-/** How many later epochs and keys we know of a member; -1 if it is none. */
-function renewalsKnown({ view }: Turn, told: Told): number {
-  const parsed = parseStatement(told.genesis)
+/** Returns the number of known epoch and key renewals of a member, or -1 for a non-member. */
+function renewalsKnown({ view }: Turn, entry: MemberEntry): number {
+  const parsed = parseStatement(entry.genesis)
   const statement = parsed.ok ? parsed.value.statement : undefined
   if (statement?.kind !== 'genesis') return -1
   return view.get('members', statement.from)?.renewals.length ?? -1
 }
 
-/** [PEER-3] Logs later epochs and keys of a member. Its own root key must have signed them. */
-function renew(turn: Turn, from: SiteName, told: Told): void {
+/** [PEER-3] Records a member's new epochs and keys, which must be signed by its root key. */
+function renew(turn: Turn, from: SiteName, entry: MemberEntry): void {
   const { view, self } = turn
-  const parsed = parseStatement(told.genesis)
-  const said = parsed.ok ? parsed.value.statement : undefined
-  if (said?.kind !== 'genesis') return
-  for (const note of told.renewals) {
-    const member = view.get('members', said.from)
+  const parsed = parseStatement(entry.genesis)
+  const genesis = parsed.ok ? parsed.value.statement : undefined
+  if (genesis?.kind !== 'genesis') return
+  for (const note of entry.renewals) {
+    const member = view.get('members', genesis.from)
     const one = parseStatement(note)
     if (!member || !one.ok) return count(turn, 'member_refused')
     const { statement } = one.value
     const isRenewal =
-      (statement.kind === 'genesis' || statement.kind === 'key') && statement.from === said.from
+      (statement.kind === 'genesis' || statement.kind === 'key') && statement.from === genesis.from
     if (!isRenewal) return count(turn, 'member_refused')
-    const known = view.get('ledgerPublics', publicKey(said.from, statement.e, statement.n))
-    // The root key has signed two different statements with one number.
+    const known = view.get('ledgerPublics', publicKey(genesis.from, statement.e, statement.n))
+    // The root key has signed two different statements with the same number.
     if (known && known.sid !== one.value.sid && statement.kind === 'key') onOldStatement(turn, note)
     if (known) continue
-    if (said.from === self.site && statement.e >= openHead(view).epoch) {
+    if (genesis.from === self.site && statement.e >= openHead(view).epoch) {
       if (!isOwnStatement(view, self.site, note)) return count(turn, 'member_refused')
       return quarantine(
         turn,
         from,
-        `it has shown a ${statement.kind} of ours of epoch ` +
-          `${statement.e} that our ledger lacks`,
+        `it presented a ${statement.kind} signed by this site in epoch ${statement.e} that is ` +
+          'missing from the local ledger',
       )
     }
     const logged = logPublic(view, self.site, note)
     if (!logged.ok) return count(turn, 'member_refused')
-    change(turn, 'members', said.from, { renewals: [...member.renewals, note] })
-    if (statement.kind === 'genesis') dropChallenges(turn, said.from)
+    change(turn, 'members', genesis.from, { renewals: [...member.renewals, note] })
+    if (statement.kind === 'genesis') dropChallenges(turn, genesis.from)
   }
 }
 
-/** True when the member is known, or was admitted now. */
+/** Admits the member if necessary. Returns false if it is unknown and cannot be admitted. */
 function learnMember(turn: Turn, member: Omit<MemberRecord, 'site'>): boolean {
   const { view, self } = turn
   const parsed = parseStatement(member.genesis)
@@ -267,7 +267,7 @@ function learnMember(turn: Turn, member: Omit<MemberRecord, 'site'>): boolean {
   return true
 }
 
-/** The log of an epoch that is over cannot link its heads any more. */
+/** Drops a site's open challenges: the log of a finished epoch can no longer prove consistency. */
 function dropChallenges(turn: Turn, site: SiteName): void {
   for (const [origin, challenge] of Array.from(turn.view.entries('challenges'))) {
     if (challenge.site !== site) continue
@@ -283,7 +283,7 @@ export function onInviteRequested(turn: Turn, event: EventOf<'inviteRequested'>)
   answer(turn, request, { kind: 'done', detail: secretHash })
 }
 
-/** [PEER-2] A used secret is kept until it expires, so that its site may repeat the request. */
+/** [PEER-2] A used secret is retained until it expires, so that its site can repeat the request. */
 export function onInviteExpiry(turn: Turn, secretHash: string): void {
   turn.view.remove('invites', secretHash)
 }
@@ -301,34 +301,38 @@ function admit(turn: Turn, request: JoinRequest): Answer {
   const { view, self, now } = turn
   const refused = (code: string, detail: string): Answer => ({ kind: 'refused', code, detail })
   if (isQuarantined(turn)) {
-    const detail = `${self.site} repairs its ledger; try again later, or ask another member`
+    const detail = `${self.site} is recovering its ledger; try again later, or join through another member`
     return refused('busy', detail)
   }
-  // [DELIVER-8] An admission is a public statement. The new site will ask again.
+  // [DELIVER-8] An admission is a public statement. The joining site will retry.
   if (whyNoUrgentStatements(turn)) {
-    return refused('busy', `${self.site} has just started; it can admit a site in a minute or two`)
+    return refused('busy', `${self.site} has just started; try again in a minute or two`)
   }
   const secretHash = secretHashOf(request.secret)
   const invite = view.get('invites', secretHash)
   if (!invite || invite.expiresEpochMs <= now) {
-    return refused('bad_token', 'the token is unknown or has expired; ask for a new invitation')
+    return refused('bad_token', 'unknown or expired token; request a new invitation')
   }
   const parsed = parseStatement(request.genesis)
   const genesis = parsed.ok ? parsed.value.statement : undefined
-  if (!parsed.ok || genesis?.kind !== 'genesis') return refused('malformed', 'not a genesis')
+  if (!parsed.ok || genesis?.kind !== 'genesis')
+    return refused('malformed', 'not a genesis statement')
   const site = genesis.from
   const known = view.get('members', site)
   if (known && known.genesis !== request.genesis) {
-    return refused('name_taken', `a site named ${site} is a member already; choose another name`)
+    return refused('name_taken', `a site named ${site} is already a member; choose another name`)
   }
   if (invite.usedBy !== '' && invite.usedBy !== site) {
-    return refused('bad_token', 'the token was used by another site; ask for a new invitation')
+    return refused(
+      'bad_token',
+      'the token was already used by another site; request a new invitation',
+    )
   }
   if (!known && rosterOf(view).length >= limits.sitesMax) {
     return refused('full', `a federation has at most ${limits.sitesMax} members`)
   }
   if (!known) {
-    // Both entries or none: a bad genesis must leave no admission behind.
+    // Log both entries or neither: an invalid genesis must not leave an admission behind.
     const trial = tentative<LedgerTables>(view)
     const policy = issueStatement(trial.view, self.signer, {
       kind: 'policy',
@@ -339,10 +343,11 @@ function admit(turn: Turn, request: JoinRequest): Answer {
       root: genesis.root,
       genesis: parsed.value.sid,
     })
-    if (!policy.ok) return refused('malformed', `not admissible: ${policy.refusal.reason}`)
+    if (!policy.ok) return refused('malformed', `cannot admit the site: ${policy.refusal.reason}`)
     const notes = { policy: policy.value.note, genesis: request.genesis }
     const admitted = admitMember(trial.view, self.site, notes)
-    if (!admitted.ok) return refused('malformed', `not admissible: ${admitted.refusal.reason}`)
+    if (!admitted.ok)
+      return refused('malformed', `cannot admit the site: ${admitted.refusal.reason}`)
     trial.keep()
     const { genesis: note, addresses } = request
     const { policy: admission } = notes
@@ -350,10 +355,10 @@ function admit(turn: Turn, request: JoinRequest): Answer {
     enterRoster(view, site)
     grantCredit(turn, site)
     turn.effects.push({ kind: 'connectMembers' })
-    // [PEER-4] The peers know the other members already.
-    const told = [{ genesis: note, policy: admission, addresses, renewals: [] }]
+    // [PEER-4] The peers already know the other members.
+    const entries = [{ genesis: note, policy: admission, addresses, renewals: [] }]
     for (const [peer] of view.entries('links')) {
-      send(turn, peer as SiteName, { kind: 'members', members: told })
+      send(turn, peer as SiteName, { kind: 'members', members: entries })
     }
   }
   change(turn, 'invites', secretHash, { usedBy: site })
@@ -363,39 +368,39 @@ function admit(turn: Turn, request: JoinRequest): Answer {
 }
 
 /**
- * [PEER-5] The members for a newcomer, in one answer: the line of admissions that leads to it, then
- * as many others as fit, each with its own line. Later keys are added as far as they fit. The rest
- * comes with the first exchange.
+ * [PEER-5] Selects the members for a join response: the chain of admissions that leads to the new
+ * site, then as many other members as fit, each with its own chain. Renewals are included as space
+ * permits. The rest follows in the first exchange.
  */
-function membersForNewcomer({ view }: Turn, newcomer: SiteName): Told[] {
-  const told = new Map<SiteName, Told>()
-  let [room, roomForRenewals] = [answerCharactersMax, membersCharactersMax]
+function membersForNewcomer({ view }: Turn, newcomer: SiteName): MemberEntry[] {
+  const selected = new Map<SiteName, MemberEntry>()
+  let [space, spaceForRenewals] = [responseCharactersMax, membersCharactersMax]
   for (const site of [newcomer, ...rosterOf(view)]) {
-    const line: Told[] = []
+    const chain: MemberEntry[] = []
     const names: SiteName[] = []
-    for (let at: SiteName | undefined = site; at !== undefined && !told.has(at);) {
+    for (let at: SiteName | undefined = site; at !== undefined && !selected.has(at);) {
       const member = view.get('members', at)
       if (!member || names.includes(at)) break
       names.unshift(at)
-      line.unshift(toldOf(member))
+      chain.unshift(memberEntryOf(member))
       const admission = parseStatement(member.policy)
       const statement = admission.ok ? admission.value.statement : undefined
       at = statement?.kind === 'policy' ? statement.from : undefined
     }
-    const size = line.reduce((sum, one) => sum + charactersOf({ ...one, renewals: [] }), 0)
-    if (size > room && told.size > 0) continue
-    room -= size
-    for (const [at, one] of line.entries()) {
+    const size = chain.reduce((sum, one) => sum + charactersOf({ ...one, renewals: [] }), 0)
+    if (size > space && selected.size > 0) continue
+    space -= size
+    for (const [at, one] of chain.entries()) {
       const long = one.renewals.join().length
-      const hasRoom = long <= roomForRenewals
-      if (hasRoom) roomForRenewals -= long
-      told.set(names[at]!, hasRoom ? one : { ...one, renewals: [] })
+      const hasSpace = long <= spaceForRenewals
+      if (hasSpace) spaceForRenewals -= long
+      selected.set(names[at]!, hasSpace ? one : { ...one, renewals: [] })
     }
   }
-  return [...told.values()]
+  return [...selected.values()]
 }
 
-function charactersOf({ genesis, policy, addresses, renewals }: Told): number {
+function charactersOf({ genesis, policy, addresses, renewals }: MemberEntry): number {
   return [genesis, policy, ...addresses, ...renewals].join().length
 }
 
@@ -411,17 +416,17 @@ export function onCreditRequested(turn: Turn, event: EventOf<'creditRequested'>)
   }
   if (hasUnissuedEvidence(turn, event.site) && whyNoPublicStatements(turn)) {
     const detail =
-      `what is known of ${event.site} has to be said before, and this node has just ` +
-      'started; try again in a moment'
+      `evidence about ${event.site} must be published first, and the daemon has just started; ` +
+      'try again shortly'
     return answer(turn, event.request, { kind: 'refused', code: 'not_now', detail })
   }
   issueEvidenceAbout(turn, event.site)
-  const silent = grantCredit(turn, event.site, event.limit)
-  if (silent) {
+  const notReady = grantCredit(turn, event.site, event.limit)
+  if (notReady) {
     const detail =
-      silent.reason === 'not_heard'
-        ? `${event.site} was not heard since this node has started; try again when it is up`
-        : `nothing can be said to ${event.site} now: ${silent.reason}`
+      notReady.reason === 'not_heard'
+        ? `no contact with ${event.site} since the daemon started; try again when it is up`
+        : `cannot issue statements to ${event.site} now: ${notReady.reason}`
     answer(turn, event.request, { kind: 'refused', code: 'not_now', detail })
     return
   }

@@ -1,6 +1,6 @@
-// Publishes this site's offer when it changes, and keeps the newest offer of every other site until
-// it expires. Gossip is only a hint: the exchange of summaries makes the directory correct
-// [DIRECTORY-1].
+// Publishes this site's offer when it changes, and caches the newest offer of every other site
+// until it expires. Gossip is best effort: the exchange of summaries is what keeps the directory
+// correct [DIRECTORY-1].
 
 import { sha256Hex } from '../../base/crypto.ts'
 import { exceedsBytes } from '../../base/encoding.ts'
@@ -36,12 +36,12 @@ import type {
 } from '../model/tables.ts'
 import { change, count, setTimer, type Turn } from '../model/turn.ts'
 
-/** [DIRECTORY-3] The least time between two offers of a site, at least and for each member. */
+/** [DIRECTORY-3] Minimum interval between two offers of a site: absolute, and per member. */
 const offerGapMs = 500
 const offerGapMsPerMember = 20
 const heartbeatMsPerMember = 500
 const heartbeatMsMax = 3_600_000
-/** So many heartbeats may be lost before the offer expires. */
+/** Number of heartbeat intervals for which an offer stays valid. */
 const heartbeatsValid = 4
 
 export function offerContext(view: View<CoreTables>, self: Self, nowEpochMs: number): OfferContext {
@@ -54,8 +54,8 @@ export function offerContext(view: View<CoreTables>, self: Self, nowEpochMs: num
 }
 
 /**
- * Publishes our offer if it is due. Called after everything that may have changed it. True when the
- * site has more room than before.
+ * Publishes the local offer if it is due. Call it after anything that may have changed the offer.
+ * Returns true if the site has more free capacity than before.
  */
 export function refreshOffer(turn: Turn): boolean {
   const { view, now } = turn
@@ -65,14 +65,14 @@ export function refreshOffer(turn: Turn): boolean {
   if (!drafted) return false
   const last = view.get('offerState', 'own')
   const digest = sha256Hex(JSON.stringify(unshape(drafted)))
-  const hourMs = hourChanges(turn)
-  const grows = keepOwnFigures(turn)
+  const hourMs = nextHourlyChange(turn)
+  const grows = storeLocalCapacity(turn)
   const due = Math.min(hourMs, (last?.publishedEpochMs ?? 0) + (last?.pace.heartbeatMs ?? 0))
   if (last && last.digest === digest && now < due) {
     setTimer(turn, 'offer/own', due)
     return grows
   }
-  // Changes are gathered, so that a busy site does not flood the federation.
+  // Changes are batched, so that a busy site does not flood the federation.
   if (last && now < last.publishedEpochMs + last.pace.gapMs) {
     setTimer(turn, 'offer/own', last.publishedEpochMs + last.pace.gapMs)
     return grows
@@ -84,22 +84,22 @@ export function refreshOffer(turn: Turn): boolean {
   const note = noteOf(turn, offer)
   view.put('offerSequence', 'own', sequence)
   view.put('offerState', 'own', { publishedEpochMs: now, digest, pace })
-  const moreRoom = keepOffer(turn, note)
+  const hasGrown = keepOffer(turn, note)
   turn.effects.push({ kind: 'publishOffer', note })
   setTimer(turn, 'offer/own', Math.min(hourMs, now + pace.heartbeatMs))
-  return moreRoom || grows
+  return hasGrown || grows
 }
 
-/** [PRICE-5] [GUEST-4] When the hour changes what the offer says. */
-function hourChanges({ self, view, now }: Turn): number {
+/** [PRICE-5] [GUEST-4] Returns when time-of-day rules next change the offer. */
+function nextHourlyChange({ self, view, now }: Turn): number {
   const list = pricesNow({ self, view })
   const prices = priceEnds(list, smallTask, now) ?? Infinity
-  const most = view.get('capacity', 'own')?.walltimeSecondsMax ?? 0
-  const guests = self.guests && guestWalltime(self.guests, most, now).untilEpochMs
+  const max = view.get('capacity', 'own')?.walltimeSecondsMax ?? 0
+  const guests = self.guests && guestWalltime(self.guests, max, now).untilEpochMs
   return Math.min(prices, offeredList(list, now).untilMs, guests ?? Infinity)
 }
 
-/** Beside very many attributes there may be no room for the price list. */
+/** Signs the offer, omitting the price list if the note would otherwise exceed its size limit. */
 function noteOf({ self }: Turn, offer: ClusterOffer): string {
   const note = sealOffer(offer, self.signer.statement)
   if (!exceedsBytes(note, limits.offerBytes)) return note
@@ -108,8 +108,8 @@ function noteOf({ self }: Turn, offer: ClusterOffer): string {
 }
 
 /**
- * [DIRECTORY-3] The more members there are, the less often each publishes: every site receives all
- * offers.
+ * [DIRECTORY-3] Returns the publishing intervals. They grow with the number of members, because
+ * every site receives every offer.
  */
 function paceOf({ view, self }: Turn): Pace {
   const members = rosterOf(view).length
@@ -144,7 +144,7 @@ function draftOffer(turn: Turn): ClusterOffer | undefined {
     memory_mib_free: Math.max(0, memoryLeft(turn)),
     tasks_queued: capacity.tasksQueued,
     tasks_running: capacity.tasksRunning,
-    ...figuresFor(turn, capacity),
+    ...guestCapacity(turn, capacity),
     speed_permille: tariff.speed_permille,
     tariff: tariff.sid,
     rate_task: tariff.task,
@@ -172,8 +172,8 @@ function draftOffer(turn: Turn): ClusterOffer | undefined {
   }
 }
 
-/** What the site can do for its own jobs. */
-function ownFigures(turn: Turn, capacity: CapacityRecord): OwnFigures {
+/** Returns the capacity available to local jobs. */
+function localCapacity(turn: Turn, capacity: CapacityRecord): OwnFigures {
   return {
     cores_total: capacity.coresTotal,
     cores_free: Math.max(0, coresLeft(turn)),
@@ -183,31 +183,30 @@ function ownFigures(turn: Turn, capacity: CapacityRecord): OwnFigures {
   }
 }
 
-/** The same with the queues that the price list keeps for jobs of other sites. */
+/** Adds the queues that the price list reserves for guest jobs. */
 function withQueues(own: OwnFigures, { queues = [] }: CapacityRecord): OwnFigures {
-  const most = (figure: number, of: (queue: QueueFigures) => number): number =>
-    Math.max(figure, ...queues.map(of))
+  const max = (value: number, of: (queue: QueueFigures) => number): number =>
+    Math.max(value, ...queues.map(of))
   return {
-    cores_total: most(own.cores_total, (queue) => queue.coresTotal),
+    cores_total: max(own.cores_total, (queue) => queue.coresTotal),
     cores_free: own.cores_free,
     cores_per_task_max:
       own.cores_per_task_max === 0
         ? 0
-        : most(own.cores_per_task_max, (queue) => queue.coresPerTaskMax),
-    memory_mib_per_task_max: most(
-      own.memory_mib_per_task_max,
-      (queue) => queue.memoryMibPerTaskMax,
-    ),
-    walltime_seconds_max: most(own.walltime_seconds_max, (queue) => queue.walltimeSecondsMax),
+        : max(own.cores_per_task_max, (queue) => queue.coresPerTaskMax),
+    memory_mib_per_task_max: max(own.memory_mib_per_task_max, (queue) => queue.memoryMibPerTaskMax),
+    walltime_seconds_max: max(own.walltime_seconds_max, (queue) => queue.walltimeSecondsMax),
   }
 }
 
-/** [GUEST-4] The same for jobs of other sites, in words that older ones know, too. */
-function figuresFor(
+/**
+ * [GUEST-4] Returns the capacity available to guest jobs, in fields that older versions understand.
+ */
+function guestCapacity(
   turn: Turn,
   capacity: CapacityRecord,
 ): OwnFigures & Pick<ClusterOffer, 'guests'> {
-  const own = withQueues(ownFigures(turn, capacity), capacity)
+  const own = withQueues(localCapacity(turn, capacity), capacity)
   const {
     self: { guests: rules },
     now,
@@ -220,7 +219,7 @@ function figuresFor(
     cores === 0 ? Infinity : cores - committed(turn, ({ home }) => home !== turn.self.site).cores
   return {
     ...own,
-    // Homes that wait for a core try again when there are more.
+    // Homes that are waiting for cores retry when this value increases.
     cores_free: seconds === 0 ? 0 : Math.max(0, Math.min(own.cores_free, left)),
     cores_per_task_max: seconds === 0 ? 0 : Math.min(own.cores_per_task_max, cores || Infinity),
     walltime_seconds_max: seconds || own.walltime_seconds_max,
@@ -228,20 +227,22 @@ function figuresFor(
   }
 }
 
-/** Keeps what our own jobs go by, where the offer is for guests. True if there is more room. */
-function keepOwnFigures(turn: Turn): boolean {
+/**
+ * Stores the capacity for local jobs if it differs from the offer. Returns true if it has grown.
+ */
+function storeLocalCapacity(turn: Turn): boolean {
   const { view, self } = turn
   const capacity = view.get('capacity', 'own')
   const before = view.get('ownFigures', 'own')
   const isForAll = !self.guests && capacity?.queues === undefined
   if (isForAll && before) view.remove('ownFigures', 'own')
   if (isForAll || !capacity) return false
-  const figures = ownFigures(turn, capacity)
-  view.put('ownFigures', 'own', figures)
-  return figures.cores_free > (before?.cores_free ?? 0)
+  const local = localCapacity(turn, capacity)
+  view.put('ownFigures', 'own', local)
+  return local.cores_free > (before?.cores_free ?? 0)
 }
 
-/** What a task can have together, where no queue has the largest of each. */
+/** Lists the largest task sizes when no single queue has the highest limit for every resource. */
 function largestOf(own: CapacityRecord): Pick<ClusterOffer, 'largest'> {
   const { largest, queues = [] } = own
   if (queues.length === 0) return largest ? { largest } : {}
@@ -258,7 +259,7 @@ function largestOf(own: CapacityRecord): Pick<ClusterOffer, 'largest'> {
   const leading = all.filter(
     (one, at) =>
       Math.min(...Object.values(one)) > 0 &&
-      !all.some((other, place) => isWithin(one, other) && (place < at || !isWithin(other, one))),
+      !all.some((other, index) => isWithin(one, other) && (index < at || !isWithin(other, one))),
   )
   return leading.length > 1 ? { largest: leading.slice(0, largestMax) } : {}
 }
@@ -272,20 +273,20 @@ function isWithin(one: LargestTask, other: LargestTask): boolean {
 }
 
 function attributesOf(turn: Turn, { more }: CapacityRecord): ClusterOffer['attributes'] {
-  // The figures stay as they are, so that homes of all versions ask and receive the reason.
+  // The capacity is still advertised, so that homes of any version call and receive the reason.
   const closed =
     whyUnisolated(turn, 'guest') === undefined
       ? []
       : [{ name: 'no_guests', value: 'neither job accounts nor a sandbox' }]
-  const said = [...closed, ...(more?.attributes ?? []), ...turn.self.attributes]
-  return [...new Map(said.map((one) => [one.name, one])).values()].map(({ name, value }) =>
+  const attributes = [...closed, ...(more?.attributes ?? []), ...turn.self.attributes]
+  return [...new Map(attributes.map((one) => [one.name, one])).values()].map(({ name, value }) =>
     typeof value === 'string' ? { kind: 'text', name, value } : { kind: 'number', name, value },
   )
 }
 
 /**
- * Keeps an offer if it is newer and genuine; otherwise only counts it. True if it has more free
- * cores.
+ * Stores an offer if it is authentic and newer, and otherwise increments a counter. Returns true if
+ * it has more free cores than the previous offer.
  */
 export function keepOffer(turn: Turn, note: string): boolean {
   const considered = considerOffer(note, offerContext(turn.view, turn.self, turn.now))
@@ -295,18 +296,18 @@ export function keepOffer(turn: Turn, note: string): boolean {
 }
 
 /**
- * As `keepOffer`, for an offer that was checked just now: gossip is checked before it is passed on.
- * Offers are not stored on the disk.
+ * Like `storeOffer`, but for an offer that is already verified, as gossip is before it is
+ * forwarded. Offers are not persisted.
  */
-export function keepJudged(turn: Turn, kept: KeptOffer): boolean {
-  const { offer } = kept
+export function keepJudged(turn: Turn, cached: KeptOffer): boolean {
+  const { offer } = cached
   const known = turn.view.get('offers', offer.site)
   if (known && known.offer.sequence >= offer.sequence) {
     const reason: OfferRefusal['reason'] = 'not_newer'
     count(turn, `offer_${reason}`)
     return false
   }
-  turn.view.put('offers', offer.site, kept)
+  turn.view.put('offers', offer.site, cached)
   const moved = !known || known.offer.addresses.join() !== offer.addresses.join()
   if (moved && offer.site !== turn.self.site) rememberAddresses(turn, offer)
   return offer.cores_free > (known?.offer.cores_free ?? 0)
@@ -314,17 +315,17 @@ export function keepJudged(turn: Turn, kept: KeptOffer): boolean {
 
 function rememberAddresses(turn: Turn, offer: ClusterOffer): void {
   const member = turn.view.get('members', offer.site)
-  // Newcomers get these addresses, and refuse malformed ones.
+  // Joining sites receive these addresses and reject malformed ones.
   const addresses = readAddresses(offer.addresses)
   if (!member || member.addresses.join() === addresses.join()) return
   change(turn, 'members', offer.site, { addresses })
   turn.effects.push({ kind: 'connectMembers' })
 }
 
-/** Frees memory, page by page. Nobody uses an expired offer anyway. */
+/** Evicts the expired offers of one page. This only frees memory: expired offers are never used. */
 export function forgetOffers({ view, now }: Turn, page: Page): void {
   for (const site of namesOn(view, page)) {
-    const kept = view.get('offers', site)
-    if (kept && kept.expiresEpochMs <= now) view.remove('offers', site)
+    const cached = view.get('offers', site)
+    if (cached && cached.expiresEpochMs <= now) view.remove('offers', site)
   }
 }

@@ -1,5 +1,5 @@
-// Reconciles two ledgers: when two sites have nothing under way, they state that their books are
-// the same. Ended holds can then leave memory.
+// Reconciles the ledgers of two sites. When no statements are in flight, both sites confirm that
+// their accounts agree, after which finished credit holds can be evicted from memory.
 
 import { compareBytes, trancheIdOf, type Sid, type SiteName } from '../../base/ids.ts'
 import { agrees, directionOf, pairState } from '../../rules/ledger/pairs.ts'
@@ -20,7 +20,9 @@ import { whyNoWorkWith } from '../links/readiness.ts'
 import { count, isUp, setTimer, type Turn } from '../model/turn.ts'
 
 const atLeastMs = 3_600_000
-/** With more ended holds than these the pair waits neither for the hour nor for quiet. */
+/**
+ * With more finished holds than this, the pair reconciles without waiting for an hour or for idle.
+ */
 const endedMax = 1_000
 
 export function onPeerUp(turn: Turn, peer: SiteName): void {
@@ -28,16 +30,16 @@ export function onPeerUp(turn: Turn, peer: SiteName): void {
 }
 
 /**
- * [RECONCILE-1] [RECONCILE-3] Offers to reconcile when everything is ready, or looks again later.
+ * [RECONCILE-1] [RECONCILE-3] Offers to reconcile if the pair is ready, or schedules another check.
  */
 export function onReconcileDue(turn: Turn, peer: SiteName): void {
   const { view, now, self } = turn
   const record = reconcileRecord(turn, peer)
   const { issued, received } = positionOf(turn, peer)
   const isSettled = issued === record.issued && received === record.received
-  // Away: its return begins this anew.
+  // If the peer is unreachable, its reconnection restarts this check.
   if (!(isSettled ? isUp(turn, peer) : reach(turn, peer)) || whyNoWorkWith(turn, peer)) return
-  answerLeft(turn, peer)
+  endOrphanedHolds(turn, peer)
   keepOutcomes(turn, peer)
   if (isSettled) return
   const isFull = endedHolds(turn, peer) > endedMax
@@ -72,7 +74,7 @@ function offer(turn: Turn, peer: SiteName): void {
   checkQuietAgain(turn, peer, quietMs)
 }
 
-/** [RECONCILE-2] Agrees exactly when our own log is where the offer says. */
+/** [RECONCILE-2] Agrees if and only if the local ledger matches the state in the offer. */
 export function onOffer(turn: Turn, from: SiteName, sid: Sid): void {
   const { view } = turn
   const proposal = view.get('ledgerProposals', sid)
@@ -116,8 +118,8 @@ function endedHolds(turn: Turn, peer: SiteName): number {
   return ended
 }
 
-/** [RECONCILE-4] Ends holds that have no tranche any more. */
-function answerLeft(turn: Turn, peer: SiteName): void {
+/** [RECONCILE-4] Ends credit holds that no longer have a tranche. */
+function endOrphanedHolds(turn: Turn, peer: SiteName): void {
   const { view, self } = turn
   for (const [, hold] of Array.from(view.entries('ledgerHolds'))) {
     if (hold.host !== self.site || hold.home !== peer || hold.endedIndex > 0) continue
@@ -125,7 +127,7 @@ function answerLeft(turn: Turn, peer: SiteName): void {
     const isFollowed =
       (tranche?.hold === hold.sid && tranche.phase !== 'settled') ||
       view.get('holdChecks', hold.sid) !== undefined
-    if (!isFollowed && endUnusedHold(turn, hold.sid, 'nothing stands behind it')) {
+    if (!isFollowed && endUnusedHold(turn, hold.sid, 'the hold has no tranche')) {
       count(turn, 'holds_left_answered')
     }
   }

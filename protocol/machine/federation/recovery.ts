@@ -1,5 +1,5 @@
-// Restores the ledger of a site whose database was lost or is old, from the logs of its peers. When
-// both logs agree again, the peer closes the old sequence and a new one begins.
+// Recovers the ledger of a site whose database is lost or stale from the ledgers of its peers. Once
+// both ledgers agree again, the peer closes the old sequence and a new one starts.
 
 import { trancheIdOf, type SiteName } from '../../base/ids.ts'
 import type { Outcome } from '../../base/outcome.ts'
@@ -34,13 +34,13 @@ import type { MessageOf } from '../model/messages.ts'
 import { change, count, isUp, send, setTimer, type Turn } from '../model/turn.ts'
 import { sendOwnMember } from './members.ts'
 
-const askAgainMs = 3_000
-/** So many tariffs of one site are taken from the logs of others. */
-const tariffsTakenMax = 1_024
+const retryMs = 3_000
+/** Maximum number of tariffs per site that are imported from the ledgers of peers. */
+const tariffsImportedMax = 1_024
 
 type OnLogged = (logged: Logged<PairStatement>) => void
 
-/** Takes a peer's statements and its counter, which shows whether the two logs agree. */
+/** Handles a peer's statements and its counter, which shows whether the two ledgers agree. */
 export function onPeerStatements(
   turn: Turn,
   from: SiteName,
@@ -48,17 +48,17 @@ export function onPeerStatements(
   react: OnLogged,
 ): void {
   const before = turn.view.get('heardPeers', from)
-  onStanding(turn, from, onStatements(turn, from, message, react))
+  onCopyState(turn, from, onStatements(turn, from, message, react))
   if (!before && turn.view.get('heardPeers', from)) issueOverdue(turn, from)
 }
 
-function onStanding(turn: Turn, peer: SiteName, standing: CopyState): void {
+function onCopyState(turn: Turn, peer: SiteName, state: CopyState): void {
   const { view } = turn
-  if (standing === 'ahead') {
+  if (state === 'ahead') {
     const cursor = view.get('histories', peer)?.cursor ?? ''
     view.put('histories', peer, { cursor, isRead: false, isAhead: true })
   }
-  // An open question is answered, or its timer repeats it.
+  // If a request is outstanding, its response or its retry timer continues the recovery.
   if (view.get('timers', `recover/${peer}`) === undefined) continueRecovery(turn, peer)
 }
 
@@ -67,7 +67,9 @@ export function onPeerUp(turn: Turn, peer: SiteName): void {
   continueRecovery(turn, peer)
 }
 
-/** Asks for missing statements until the logs agree, and then for the close. */
+/**
+ * Requests missing statements until the ledgers agree, then asks the peer to close the sequence.
+ */
 export function continueRecovery(turn: Turn, peer: SiteName): void {
   const { view, self } = turn
   const history = view.get('histories', peer) ?? { cursor: '', isRead: false, isAhead: false }
@@ -75,7 +77,7 @@ export function continueRecovery(turn: Turn, peer: SiteName): void {
   if (isOpen || isQuarantined(turn) || !isUp(turn, peer)) {
     return setTimer(turn, `recover/${peer}`, undefined)
   }
-  setTimer(turn, `recover/${peer}`, turn.now + askAgainMs)
+  setTimer(turn, `recover/${peer}`, turn.now + retryMs)
   const [ours, theirs] = [directionOf(view, self.site, peer), directionOf(view, peer, self.site)]
   if (!history.isRead) {
     return send(turn, peer, {
@@ -87,7 +89,7 @@ export function continueRecovery(turn: Turn, peer: SiteName): void {
       cursor: history.cursor,
     })
   }
-  // The peer closes only for an epoch whose genesis it knows.
+  // The peer closes the sequence only if it knows the genesis of the new epoch.
   sendOwnMember(turn, peer)
   send(turn, peer, {
     kind: 'close_wanted',
@@ -100,14 +102,14 @@ export function continueRecovery(turn: Turn, peer: SiteName): void {
   })
 }
 
-/** No answer has come for a while. */
+/** Retries a recovery request that has timed out. */
 export function onRetry(turn: Turn, peer: SiteName): void {
   continueRecovery(turn, peer)
-  // The peer said that it holds more, and has shown nothing: it is asked for its counter again.
+  // The peer claimed to have more statements but sent none, so request its counter again.
   if (!isQuarantined(turn) && !turn.view.get('heardPeers', peer)) askCounter(turn, peer)
 }
 
-/** The shell reads the answer from our log, which is not in memory. */
+/** Delegates the response to the daemon, because the Merkle log is not in memory. */
 export function onHistoryWanted(
   turn: Turn,
   from: SiteName,
@@ -131,10 +133,10 @@ export function onHistory(
 ): void {
   const { view } = turn
   if (isQuarantined(turn)) return
-  // [RECOVER-1] Statements of the present epoch cannot be restored: they prove that our database is
-  //   old.
+  // [RECOVER-1] Statements of the current epoch cannot be restored: they prove that the local
+  // database is stale.
   if (isProof(turn, from, message.issued)) return
-  if (!isRecovering(view, from)) return onOthers(turn, from, message, react)
+  if (!isRecovering(view, from)) return onPeerHistory(turn, from, message, react)
   const before = openHead(view).frontier.size
   const needed = message.publics.filter((note) => isNeeded(turn, note))
   for (const note of needed) logPublic(view, turn.self.site, note)
@@ -148,19 +150,20 @@ export function onHistory(
   if (hasMoved || isRead) return continueRecovery(turn, from)
   if (message.pruned === 1) {
     const detail =
-      'its ledger no longer has what ours lacks: its first entries were dropped; ' +
-      'stop the node and begin from an export that has them: gridnode ledger recover --from DIR'
+      'it has pruned the ledger entries that this site is missing; stop the daemon and recover ' +
+      'from an export that contains them: gridnode ledger recover --from DIR'
     view.put('troubles', from, { detail, epochMs: turn.now })
   }
   if (!refusal) return
   count(turn, `history_refused_${refusal.reason}`)
   const why = describeLedgerRefusal(refusal)
-  const detail = `what it holds of our ledger cannot be taken back: ${why}`
+  const detail = `cannot restore this site's statements from its copy: ${why}`
   view.put('troubles', from, { detail, epochMs: turn.now })
 }
 
 /**
- * Own public statements, and prices, because contracts refer to them. Others could fill our log.
+ * Accepts only this site's public statements, and tariffs, which contracts refer to. Importing
+ * anything else would let a peer fill the local log.
  */
 function isNeeded({ view, self }: Turn, note: string): boolean {
   const parsed = parseStatement(note)
@@ -170,10 +173,10 @@ function isNeeded({ view, self }: Turn, note: string): boolean {
   if (statement.kind !== 'tariff') return false
   let known = 0
   for (const [, { site }] of view.entries('ledgerTariffs')) if (site === statement.from) known++
-  return known < tariffsTakenMax
+  return known < tariffsImportedMax
 }
 
-/** [RECOVER-2] Returns why the next statement was refused, if one was. */
+/** [RECOVER-2] Restores statements in order. Returns the refusal that stopped it, if any. */
 function restoreStatements(
   turn: Turn,
   peer: SiteName,
@@ -203,7 +206,10 @@ function restore(turn: Turn, peer: SiteName, note: string): Outcome<Received, Le
   return countingMoney(turn, (view) => restoreStatement(view, turn.self.site, peer, note))
 }
 
-/** [RECOVER-1] Whether one of these is a statement of ours, of this epoch, that our log lacks. */
+/**
+ * [RECOVER-1] Enters quarantine and returns true if this site issued one of these statements in
+ * this epoch but has no record of it.
+ */
 function isProof(turn: Turn, from: SiteName, issued: readonly string[]): boolean {
   const { view, self } = turn
   const last = directionOf(view, self.site, from)
@@ -218,16 +224,16 @@ function isProof(turn: Turn, from: SiteName, issued: readonly string[]): boolean
     quarantine(
       turn,
       from,
-      `it has shown statement ${statement.n} of epoch ${statement.e} of ours ` +
-        `under our own signature, and our ledger ends at ${last.n} of epoch ${last.e}`,
+      `it presented statement ${statement.n} of epoch ${statement.e} signed by this site, but ` +
+        `the local ledger ends at statement ${last.n} of epoch ${last.e}`,
     )
     return true
   }
   return false
 }
 
-/** None of our statements is lost. Statements of the peer that we had acknowledged may be. */
-function onOthers(
+/** Handles history when no local statement is lost, but acknowledged ones from the peer may be. */
+function onPeerHistory(
   turn: Turn,
   from: SiteName,
   message: MessageOf<'history'>,
@@ -235,13 +241,15 @@ function onOthers(
 ): void {
   const { view } = turn
   if (view.get('histories', from)) view.remove('histories', from)
-  // Statements that answer lost ones of ours must not be logged before those.
+  // Replies to lost local statements must not be logged before those statements.
   if (!view.get('heardPeers', from)) return
   for (const note of message.received) if (!takeStatement(turn, from, note, react)) break
   if (message.received.length > 0) turn.toDeliver.add(from)
 }
 
-/** [RECOVER-3] A peer has begun an epoch: closes its old sequence, if both logs agree on it. */
+/**
+ * [RECOVER-3] Closes the old sequence of a peer that started a new epoch, if both ledgers agree.
+ */
 export function onCloseWanted(
   turn: Turn,
   from: SiteName,
@@ -250,9 +258,9 @@ export function onCloseWanted(
   const { view, self } = turn
   const { epoch, ends, issued, last } = message
   const before = view.get('heardPeers', from)
-  onStanding(turn, from, acknowledge(turn, from, message))
+  onCopyState(turn, from, acknowledge(turn, from, message))
   if (!before && view.get('heardPeers', from)) issueOverdue(turn, from)
-  // Our counter goes out in any case, and shows where the logs differ.
+  // The local counter is always sent; it shows where the ledgers differ.
   turn.toDeliver.add(from)
   const [ours, theirs] = [directionOf(view, self.site, from), directionOf(view, from, self.site)]
   if (theirs.e >= epoch || view.get('ledgerMembers', from)?.epoch !== epoch) return
@@ -274,16 +282,16 @@ export function onCloseWanted(
     if (!issued.ok) count(turn, `close_refused_${issued.refusal.reason}`)
     return
   }
-  // Both sites have begun anew. The close is the first statement of our own new sequence, so our
-  // old one must have ended, too.
+  // Both sites have started a new epoch. The close is the first statement of this site's new
+  // sequence, so its old sequence must be complete too.
   if (isQuarantined(turn) || ours.e !== message.have_e || ours.n !== message.have) return
   restartDelivery(turn, from, 0)
-  const said = issueUnchecked(turn, close)
-  if (!said.ok) count(turn, `close_refused_${said.refusal.reason}`)
+  const closed = issueUnchecked(turn, close)
+  if (!closed.ok) count(turn, `close_refused_${closed.refusal.reason}`)
   else beginSequence(turn, from)
 }
 
-/** The peer has closed our old sequence. */
+/** Handles the peer's close of this site's old sequence. */
 export function onClose(turn: Turn, from: SiteName): void {
   const { view, self } = turn
   const { epoch } = openHead(view)
@@ -294,7 +302,7 @@ export function onClose(turn: Turn, from: SiteName): void {
 function beginSequence(turn: Turn, peer: SiteName): void {
   const { view, self } = turn
   const { n } = directionOf(view, self.site, peer)
-  // Of a new sequence nobody can hold more than we do.
+  // No peer can have more statements of a new sequence than this site has.
   const isFresh = n <= 1
   if (n === 0 || !isFresh) restartDelivery(turn, peer, n)
   if (isFresh && !isQuarantined(turn)) {
@@ -309,7 +317,9 @@ function beginSequence(turn: Turn, peer: SiteName): void {
   issueOverdue(turn, peer)
 }
 
-/** Drops what waited in the old sequence; the peer has the first `acked` of the new one. */
+/**
+ * Clears the outbox of the old sequence. The peer has the first `acked` statements of the new one.
+ */
 function restartDelivery(turn: Turn, peer: SiteName, acked: number): void {
   const { view } = turn
   for (const [key] of Array.from(view.entries('outbox'))) {
@@ -321,7 +331,7 @@ function restartDelivery(turn: Turn, peer: SiteName, acked: number): void {
   turn.toDeliver.add(peer)
 }
 
-/** Issues what could not be issued before: credit, acceptances, claims, the ends of holds. */
+/** Issues deferred statements: credit limits, acceptances, claims and the ends of credit holds. */
 function issueOverdue(turn: Turn, peer: SiteName): void {
   const { view, self } = turn
   grantCredit(turn, peer)
@@ -331,12 +341,12 @@ function issueOverdue(turn: Turn, peer: SiteName): void {
   for (const [id, { home }] of Array.from(view.entries('hostTranches'))) {
     if (home === peer) claimIfDue(turn, id as never)
   }
-  // [RECOVER-4] Holds without a tranche are ended.
+  // [RECOVER-4] End credit holds that have no tranche.
   for (const [, hold] of Array.from(view.entries('ledgerHolds'))) {
     if (hold.host !== self.site || hold.home !== peer || hold.endedIndex > 0) continue
     const tranche = view.get('hostTranches', trancheIdOf(hold.sid))
     const isWorking = tranche !== undefined && tranche.phase !== 'settled'
     if (isWorking || view.get('holdChecks', hold.sid)) continue
-    endUnusedHold(turn, hold.sid, 'no work of ours stands behind it')
+    endUnusedHold(turn, hold.sid, 'the host has no work for this hold')
   }
 }

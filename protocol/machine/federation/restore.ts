@@ -1,7 +1,7 @@
-// Prepares the records of a site for a new epoch, after its database was restored from a backup or
-// its keys were stolen. The ledger goes on; work under way is ended. The node does not run
-// meanwhile. Invariant: nothing here issues a statement to a peer. What is open between two ledgers
-// stays open until the peers were heard (recovery.ts).
+// Prepares a site's records for a new epoch, after a restore from backup or a key compromise. The
+// ledger continues, and work in progress is terminated. The daemon is not running at this point.
+// Invariant: nothing here issues a statement to a peer. Open items between two ledgers stay open
+// until the peers have responded (recovery.ts).
 
 import { compareBytes, type JobId, type SiteName } from '../../base/ids.ts'
 import type { Signer } from '../../base/note.ts'
@@ -28,16 +28,16 @@ import {
 import { openHead, publicKey } from '../../rules/ledger/tables.ts'
 import { taskKey, type CoreTables } from '../model/tables.ts'
 
-/** More would not fit into a statement. Those left out are only not mentioned. */
+/** More would exceed the statement size limit. Further peers are simply not listed. */
 const closesMax = 96
 
 type Sealed = Outcome<{ readonly note: string }, LedgerRefusal>
 
-/** The genesis of the next epoch, signed by the root key, with our counters for all peers. */
+/** Signs the genesis of the next epoch with the root key, including the counters for all peers. */
 export function sealEpoch(
   view: View<CoreTables>,
   root: Signer,
-  said: { readonly keys: SiteKeys; readonly at: number },
+  fields: { readonly keys: SiteKeys; readonly at: number },
 ): Sealed {
   const { site, epoch, federation } = openHead(view)
   const genesis = view.get('ledgerMembers', site)!.genesis
@@ -49,24 +49,24 @@ export function sealEpoch(
     }))
     .filter(({ issued, received }) => issued + received > 0)
     .slice(0, closesMax)
-  // If the clock was set back, the times of the sequence must still not fall.
-  const at = Math.max(said.at, directionOf(view, site, everybody).at)
+  // Timestamps in the sequence must not decrease, even if the clock was set back.
+  const at = Math.max(fields.at, directionOf(view, site, everybody).at)
   const after = { epoch, genesis, closes }
-  return sealGenesis(root, { keys: said.keys, at, fed: federation, site, after })
+  return sealGenesis(root, { keys: fields.keys, at, fed: federation, site, after })
 }
 
-/** A `key` statement with new keys. The old ones stay valid for earlier statements. */
+/** Signs a `key` statement with new keys. The old keys stay valid for earlier statements. */
 export function sealRotation(
   view: View<CoreTables>,
   root: Signer,
-  said: { readonly statement: string; readonly witness: string; readonly at: number },
+  fields: { readonly statement: string; readonly witness: string; readonly at: number },
 ): Sealed {
   const { site, epoch } = openHead(view)
   const last = peersOf(view).flatMap((peer): LastNumber[] => {
     const { e, n } = directionOf(view, site, peer)
     return e === epoch && n > 0 ? [{ site: peer, n }] : []
   })
-  return sealKeys(view, root, { ...said, last })
+  return sealKeys(view, root, { ...fields, last })
 }
 
 function peersOf(view: View<CoreTables>): SiteName[] {
@@ -78,8 +78,8 @@ function peersOf(view: View<CoreTables>): SiteName[] {
 }
 
 /**
- * Logs a genesis or a change of keys of our own: the next one, or one that this database has lost.
- * A known one changes nothing.
+ * Logs a genesis or key rotation of this site: either the next one, or one that this database has
+ * lost. A statement that is already logged has no effect.
  */
 export function takeRenewal(
   view: View<CoreTables>,
@@ -110,7 +110,7 @@ export interface Ended {
   readonly tranches: number
 }
 
-/** Ends all work in this database, and deletes records that are no longer true. */
+/** Terminates all work in this database and deletes records that are no longer valid. */
 export function endWork(
   view: View<CoreTables>,
   { now, keepResultsMs }: { now: number; keepResultsMs: number },
@@ -149,8 +149,8 @@ function clear(view: View<CoreTables>, table: (typeof lost)[number]): void {
 }
 
 const restored =
-  'the site was put back to an earlier state while this job was under way; results ' +
-  'that had arrived are kept: submit the rest again'
+  'the site was restored to an earlier state while this job was active; results already ' +
+  'received are retained; resubmit the remaining tasks'
 
 function endJobs(
   view: View<CoreTables>,
@@ -181,7 +181,7 @@ function endJobs(
   return count
 }
 
-/** Fails the placed tasks that are not over. Tasks that were never placed have no record. */
+/** Fails all placed tasks that have not finished. Tasks that were never placed have no record. */
 function failTasks(
   view: View<CoreTables>,
   job: JobId,
@@ -204,7 +204,7 @@ function failTasks(
   return { before, now }
 }
 
-/** Holds that wait for a proof count as tranches of their contracts, and are taken off again. */
+/** Holds awaiting a proof are included in their contract's tranche count, so subtract them. */
 function endChecks(view: View<CoreTables>): void {
   for (const [, { contract: id }] of view.entries('holdChecks')) {
     const contract = view.get('hostContracts', id)
@@ -213,7 +213,7 @@ function endChecks(view: View<CoreTables>): void {
   }
 }
 
-/** The next start stops hosted work and deletes its files. Its holds are ended with their homes. */
+/** Marks hosted work to be stopped and deleted at the next startup. Its holds are settled later. */
 function endHosting(view: View<CoreTables>): number {
   let count = 0
   for (const [id, tranche] of Array.from(view.entries('hostTranches'))) {

@@ -1,7 +1,8 @@
-// Gives homes slices of a project's allowance, at the authority that has it [SLICE-2] [SLICE-3].
+// Grants slices of a project's allowance to homes. Runs at the project's authority [SLICE-2]
+// [SLICE-3].
 //
-// Invariant: a slice is worked out in the step that issues it. What tasks hold and what other homes
-// got until then is in its books, so together they never are more than the project gets.
+// Invariant: a slice is computed in the step that issues it. That step sees all credit reserved by
+// tasks and granted to other homes, so the total never exceeds the project's allowance.
 
 import { monthAfter, monthOf } from '../../base/months.ts'
 import { projectKey } from '../../rules/jobs/users/project-name.ts'
@@ -13,9 +14,9 @@ import type { EventOf } from '../model/events.ts'
 import { answer, type Turn } from '../model/turn.ts'
 import { onGrantRequested } from './charter.ts'
 
-const monthsKept = 120
+const monthsRetained = 120
 
-/** The answer is the allocation's sid, or '' when there is none now. */
+/** Responds with the sid of the new allocation, or '' if no slice is available now. */
 export function onSliceRequested(turn: Turn, event: EventOf<'sliceRequested'>): void {
   const { view, self, now } = turn
   const { request, project, grantee, wanted } = event
@@ -27,7 +28,8 @@ export function onSliceRequested(turn: Turn, event: EventOf<'sliceRequested'>): 
     nextSlice(
       { ...rules, allowance: own.payer.allowance },
       {
-        // A restored home may be unable to spend its last slice, so it need not wait an hour.
+        // A restored home may be unable to spend its last slice, so it is exempt from the hourly
+        // wait.
         slices: slicesOf(view, { authority: self.site, project }).filter(
           (one) => one.grantee !== grantee || isOfPresentEpoch(view, one),
         ),
@@ -47,18 +49,18 @@ export function onSliceRequested(turn: Turn, event: EventOf<'sliceRequested'>): 
   })
 }
 
-/** [SLICE-5] Stores a home's report, as far as it concerns allocations that this site gave it. */
+/** [SLICE-5] Stores the parts of a home's usage report that concern allocations from this site. */
 export function onUsageReported(turn: Turn, { home, usage }: EventOf<'usageReported'>): void {
   const { view, self, now } = turn
-  const given = [...view.entries('ledgerGrants')]
+  const granted = [...view.entries('ledgerGrants')]
     .map(([, grant]) => grant)
     .filter(({ authority, grantee }) => authority === self.site && grantee === home)
-  const sids = new Set(given.map(({ sid }) => sid))
-  const names = new Set(given.map(({ name }) => name))
+  const sids = new Set(granted.map(({ sid }) => sid))
+  const names = new Set(granted.map(({ name }) => name))
   for (const one of usage.allocations) {
     if (sids.has(one.sid)) view.put('allocationUsage', one.sid, one)
   }
-  const [first, last] = [monthAfter(monthOf(now), 1 - monthsKept), monthAfter(monthOf(now))]
+  const [first, last] = [monthAfter(monthOf(now), 1 - monthsRetained), monthAfter(monthOf(now))]
   for (const { month, users, project: name } of usage.months) {
     const project = projectKey(name)
     if (!names.has(project) || month < first || month > last) continue
