@@ -1,5 +1,5 @@
-// Changes a submitted job as its owner asks: checks that the change is possible, and applies it to
-// the tasks that wait at home.
+// Modifies a submitted job at its owner's request: validates the change and applies it to the tasks
+// that are not yet placed.
 
 import type { JobId } from '../../base/ids.ts'
 import { ok, refuse, type Outcome } from '../../base/outcome.ts'
@@ -22,70 +22,72 @@ interface Refused {
   readonly detail: string
 }
 
-/** [VERB-3] [VERB-4] Contracts that were made for the old terms get no more tasks. */
+/** [VERB-3] [VERB-4] Contracts signed under the old terms receive no further tasks. */
 export function alter(
   turn: Turn,
   job: Job,
   constraint: JobChange,
 ): Outcome<{ readonly detail: string; readonly told: [] }, Refused> {
-  const names = [...new Set(Object.keys(constraint).map(wordOf))]
-  const wrong = wrongConstraint(turn, job, constraint)
-  if (names.length === 0) return refuse({ reason: 'malformed', detail: 'alter: nothing to alter' })
-  if (wrong) return refuse(wrong)
+  const names = [...new Set(Object.keys(constraint).map(displayName))]
+  const error = checkChange(turn, job, constraint)
+  if (names.length === 0)
+    return refuse({ reason: 'malformed', detail: 'alter: no changes specified' })
+  if (error) return refuse(error)
   // Nothing below can fail.
   const { view } = turn
   const before = documentOf(turn, job.id)
-  const orders = view.get('jobOrders', job.id)!
-  const changed = { ...orders.changed, ...constraint }
+  const control = view.get('jobOrders', job.id)!
+  const changed = { ...control.changed, ...constraint }
   const waitsAgain =
     constraint.after !== undefined ||
     constraint.begin_ms !== undefined ||
     constraint.after_any !== undefined ||
     constraint.inputs !== undefined
-  const ready = waitsAgain ? subtractRanges(orders.ready, unplaced(job)) : orders.ready
-  const avoid = constraint.sites === undefined ? orders.avoid : []
-  // Under other terms a site may do in time what none could do before.
-  const { missed: _, ...kept } = orders
-  view.put('jobOrders', job.id, { ...kept, changed, ready, avoid })
+  const ready = waitsAgain ? subtractRanges(control.ready, unplaced(job)) : control.ready
+  const avoid = constraint.sites === undefined ? control.avoid : []
+  // With different terms, a site may be able to meet a deadline that was missed before.
+  const { missed: _, ...retained } = control
+  view.put('jobOrders', job.id, { ...retained, changed, ready, avoid })
   setTimer(turn, `late/${job.id}`, undefined)
   if (constraint.name !== undefined) changeJob(turn, job.id, { name: constraint.name })
   if (waitsAgain) inheritAgain(turn, job.id)
   registerWithParents(turn, job.id, documentOf(turn, job.id))
   if (constraint.name !== undefined) wakeLine(turn, before)
   if (constraint.queue !== undefined) countQueues(turn)
-  const isOther =
+  const changesTerms =
     constraint.walltime_seconds !== undefined ||
     constraint.requirements !== undefined ||
     constraint.sites !== undefined ||
     constraint.inputs !== undefined ||
     constraint.at_most !== undefined ||
     constraint.sites_max !== undefined
-  if (isOther) for (const contract of openContracts(turn, job)) closeContract(turn, contract)
+  if (changesTerms) for (const contract of openContracts(turn, job)) closeContract(turn, contract)
   const waits = rangesSize(unplaced(job)) > 0
   if (waits) setTimer(turn, `round/${job.id}`, turn.now)
   const left = job.total - rangesSize(unplaced(job))
-  const rest = isOther && left > 0 ? `; what hosts have, or is over, stays as it was (${left})` : ''
+  const rest =
+    changesTerms && left > 0 ? `; tasks already placed or finished are unchanged (${left})` : ''
   return ok({ detail: `altered: ${names.join(', ')}${rest}`, told: [] })
 }
 
-/** `at most` for `at_most`, `walltime` for `walltime_seconds`. */
-function wordOf(key: string): string {
+/** Returns a field's display name: `at most` for `at_most`, `walltime` for `walltime_seconds`. */
+function displayName(key: string): string {
   return key.replace(/_(?:ms|seconds|bytes|any)$/, '').replaceAll('_', ' ')
 }
 
-/** Why the change is refused; undefined: it is not. */
-function wrongConstraint(turn: Turn, job: Job, constraint: JobChange): Refused | undefined {
+/** Returns why the change is rejected, or undefined if it is valid. */
+function checkChange(turn: Turn, job: Job, constraint: JobChange): Refused | undefined {
   const committed = job.spent + job.reserved
   if (constraint.budget !== undefined && constraint.budget < committed) {
     return {
       reason: 'state',
       detail:
-        `the budget cannot be ${formatCredits(constraint.budget)}: ` +
-        `${formatCredits(committed)} are spent or held already`,
+        `cannot set the budget to ${formatCredits(constraint.budget)}: ` +
+        `${formatCredits(committed)} is already spent or reserved`,
     }
   }
   if ((constraint.inputs === undefined) !== (constraint.inputs_bytes === undefined)) {
-    return { reason: 'malformed', detail: 'inputs and inputs_bytes are altered together' }
+    return { reason: 'malformed', detail: 'inputs and inputs_bytes must be altered together' }
   }
   const forWaiting = (
     ['walltime_seconds', 'requirements', 'sites', 'after', 'begin_ms', 'inputs'] as const
@@ -94,8 +96,8 @@ function wrongConstraint(turn: Turn, job: Job, constraint: JobChange): Refused |
     return {
       reason: 'state',
       detail:
-        `every task of job ${job.id} is placed already, and keeps ` +
-        'what its host was awarded it for; gridnode requeue places it again',
+        `all tasks of job ${job.id} are already placed and keep their awarded terms; use ` +
+        'gridnode requeue to place them again',
     }
   }
   if (constraint.requirements !== undefined && constraint.requirements !== '') {
@@ -130,12 +132,12 @@ function wrongConstraint(turn: Turn, job: Job, constraint: JobChange): Refused |
     ...(constraint.begin_ms !== undefined && { begin_ms: constraint.begin_ms }),
   })
   if (wait !== undefined) return { reason: 'malformed', detail: wait }
-  const circle = after.find((one) => one.job !== '' && waitsFor(turn, one.job as JobId, job.id))
-  if (!circle) return undefined
-  return { reason: 'state', detail: `${circle.kind}: job ${circle.job} waits for job ${job.id}` }
+  const cycle = after.find((one) => one.job !== '' && waitsFor(turn, one.job as JobId, job.id))
+  if (!cycle) return undefined
+  return { reason: 'state', detail: `${cycle.kind}: job ${cycle.job} waits for job ${job.id}` }
 }
 
-/** Whether `job` is `other`, or waits for it, perhaps through further jobs [JOB-12]. */
+/** Returns whether `job` is `other` or depends on it, directly or indirectly [JOB-12]. */
 function waitsFor(turn: Turn, job: JobId, other: JobId): boolean {
   const seen = new Set<string>()
   const left: string[] = [job]

@@ -1,5 +1,5 @@
-// Gathers what a round of an auction asks for: the waiting tasks of a job, or of one that nobody
-// has submitted yet.
+// Builds the request for an auction round, for the pending tasks of a job or for a job that has not
+// been submitted yet.
 
 import type { SiteName } from '../../base/ids.ts'
 import { rangesSize } from '../../base/ranges.ts'
@@ -15,13 +15,13 @@ export interface AuctionRequest {
   readonly tasks: number
   readonly inputsBytes: number
   readonly budgetLeft: Microcredits
-  /** [ANNOUNCE-11] Decides among equal sites, together with their names. */
+  /** [ANNOUNCE-11] Seed that, combined with the site names, breaks ties between equal sites. */
   readonly lot: string
-  /** Sites that take its tasks already, and are not asked again. */
+  /** Sites that already run tasks of the job and are not called again. */
   readonly taken: readonly SiteName[]
-  /** Sites that its owner had it moved away from. */
+  /** Sites that the owner has moved the job away from. */
   readonly avoid: readonly SiteName[]
-  /** Absent: there is no such job yet. */
+  /** Absent if the job has not been submitted. */
   readonly job?: Job
 }
 

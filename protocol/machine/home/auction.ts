@@ -1,6 +1,6 @@
-// Runs the rounds of a job's auction: calls sites for bids, collects their answers for a stated
-// time, ranks the bids and awards tasks. A round ends early when all sites that were asked have
-// answered. Its record is kept for `gridnode why`.
+// Runs the auction rounds of a job: sends calls for bids, collects responses during the bidding
+// window, ranks the bids and awards tasks. A round closes early once every called site has
+// responded. Its record is retained for `gridnode why`.
 
 import { sha256Hex } from '../../base/crypto.ts'
 import { contractIdOf, type JobId, type SiteName } from '../../base/ids.ts'
@@ -41,7 +41,7 @@ import { hasAllSites, ofFewSites } from './site-limit.ts'
 import { commitTasks } from './tranches.ts'
 import { whyNoAllowance } from './users/allowances.ts'
 
-/** How many rounds are kept: the first, and the newest three. */
+/** Number of rounds retained: the first and the latest three. */
 export const roundsKept = 4
 
 export function openAuction(turn: Turn, id: JobId): void {
@@ -49,13 +49,13 @@ export function openAuction(turn: Turn, id: JobId): void {
   if (!job) return
   const round = job.round + 1
   const auctionRequest = auctionRequestFor(turn, job)
-  const { asked, entries, unnamed } = shortlist(turn, auctionRequest)
+  const { asked: called, entries, unnamed } = shortlist(turn, auctionRequest)
   if (
-    (asked.length === 0 && openContracts(turn, job).length > 0) ||
+    (called.length === 0 && openContracts(turn, job).length > 0) ||
     followsPlan(turn, job) ||
     hasAllSites(turn, job)
   ) {
-    // Nobody new can be asked, and open contracts take the work as fast as they can.
+    // There is no further site to call, and the open contracts take tasks as fast as they can.
     changeJob(turn, id, { idleRounds: job.idleRounds + 1, wait: { reason: 'resources' } })
     return void turn.toPlace.add(id)
   }
@@ -74,14 +74,14 @@ export function openAuction(turn: Turn, id: JobId): void {
   dropOldRound(turn, job)
   turn.view.put('auctions', auctionKey(id, round), auction)
   turn.view.put('auctionKeys', auction.id, auctionKey(id, round))
-  const sites = asked.length === 1 ? '1 site' : `${asked.length} sites`
-  // A retry keeps the reason of the round before, so that the reason does not flicker.
+  const sites = called.length === 1 ? '1 site' : `${called.length} sites`
+  // A retry keeps the previous round's reason, so that the reason does not flicker.
   const wait = (job.idleRounds > 0 && job.wait) || ({ reason: 'auction' } as const)
-  changeJob(turn, id, { round, note: `auction ${round}: ${sites} asked`, wait })
-  if (asked.length === 0) return closeAuction(turn, auction.id)
+  changeJob(turn, id, { round, note: `auction ${round}: waiting for bids from ${sites}`, wait })
+  if (called.length === 0) return closeAuction(turn, auction.id)
   setTimer(turn, `window/${auction.id}`, auction.closesEpochMs)
   const note = callFor(turn, auctionRequest, auction)
-  for (const site of asked) {
+  for (const site of called) {
     if (reach(turn, site)) send(turn, site, { kind: 'announce', note })
     else {
       const waiting = turn.view.get('callsWaiting', site) ?? []
@@ -90,20 +90,20 @@ export function openAuction(turn: Turn, id: JobId): void {
   }
 }
 
-/** Sends a newly linked site the calls that wait for it. */
+/** Sends queued calls to a newly linked site. */
 export function sendWaitingCalls(turn: Turn, site: SiteName): void {
   sendWaitingQuotes(turn, site)
-  for (const { key, auction } of takeWaiting(turn, site)) {
+  for (const { key, auction } of takeQueuedCalls(turn, site)) {
     const job = turn.view.get('jobs', auction.job)
     const note = job && callFor(turn, auctionRequestFor(turn, job), auction)
-    // After our counter: a site that has not received it gives us no credit yet.
+    // Send the call after the local counter: a site extends no credit until it has received that.
     if (note === undefined) continue
     sendBehind(turn, site, { kind: 'announce', note })
     extendWindow(turn, key)
   }
 }
 
-/** [ANNOUNCE-2] The round ends a whole window from now. */
+/** [ANNOUNCE-2] Extends the round to one full bidding window from now. */
 function extendWindow(turn: Turn, key: string): void {
   const auction = turn.view.get('auctions', key)
   const closesEpochMs = turn.now + turn.self.market.windowMs
@@ -112,7 +112,7 @@ function extendWindow(turn: Turn, key: string): void {
   setTimer(turn, `window/${auction.id}`, closesEpochMs)
 }
 
-/** Whether links to sites that were asked are still being made; for one more window at most. */
+/** Returns whether called sites are still being connected. Allows at most one extra window. */
 function waitsForLinks(
   { view, self, now }: Turn,
   { id, openedEpochMs, entries }: Auction,
@@ -125,17 +125,17 @@ function waitsForLinks(
   )
 }
 
-/** A site cannot be linked to: its waiting calls are dropped. */
+/** Drops the queued calls for a site that cannot be reached. */
 export function giveUpCalls(turn: Turn, site: SiteName): void {
   giveUpQuotes(turn, site)
-  for (const { key, auction } of takeWaiting(turn, site)) {
-    const detail = 'no connection could be made'
+  for (const { key, auction } of takeQueuedCalls(turn, site)) {
+    const detail = 'connection failed'
     setEntry(turn, key, site, { kind: 'unfit', reason: 'unreachable', detail })
     closeIfAnswered(turn, key, auction.id)
   }
 }
 
-function takeWaiting(
+function takeQueuedCalls(
   { view }: Turn,
   site: SiteName,
 ): { readonly key: string; readonly auction: Auction }[] {
@@ -145,8 +145,8 @@ function takeWaiting(
   return waiting.flatMap((id) => {
     const key = view.get('auctionKeys', id)
     const auction = key === undefined ? undefined : view.get('auctions', key)
-    const isAsked = auction?.closedEpochMs === 0 && auction.entries[site]?.kind === 'asked'
-    return key !== undefined && isAsked ? [{ key, auction }] : []
+    const isCalled = auction?.closedEpochMs === 0 && auction.entries[site]?.kind === 'asked'
+    return key !== undefined && isCalled ? [{ key, auction }] : []
   })
 }
 
@@ -165,29 +165,29 @@ export function onAnswer(turn: Turn, from: SiteName, message: MessageOf<'answer'
   const read =
     verifier && readBidAnswer(message.note, { federation: self.federation, from, verifier })
   if (!read?.ok) return count(turn, 'answer_malformed')
-  const said = read.value
-  const quote = view.get('quotes', said.auction)
-  if (quote) return onQuoteAnswer(turn, quote, said, message)
-  const key = view.get('auctionKeys', said.auction)
+  const response = read.value
+  const quote = view.get('quotes', response.auction)
+  if (quote) return onQuoteAnswer(turn, quote, response, message)
+  const key = view.get('auctionKeys', response.auction)
   const auction = key === undefined ? undefined : view.get('auctions', key)
-  if (!key || !auction || !wasAsked(turn, auction, from) || isFrozen(turn.view, from)) {
-    // Told nevertheless: the slots that it reserved must not wait for its bid to expire.
-    if (said.kind === 'bid') tellClosed(turn, from, said.auction)
+  if (!key || !auction || !wasCalled(turn, auction, from) || isFrozen(turn.view, from)) {
+    // Notify the bidder anyway, so that it frees its reserved slots before the bid expires.
+    if (response.kind === 'bid') notifyClosed(turn, from, response.auction)
     return count(turn, 'answer_unasked')
   }
   if (auction.closedEpochMs > 0) {
-    // [AWARD-2] Late: kept as such for `why`, and told, so that nothing stays reserved.
+    // [AWARD-2] Record the late response for `why`, and notify the bidder to free its slots.
     if (auction.entries[from]?.kind === 'silent') setEntry(turn, key, from, { kind: 'late' })
-    if (said.kind === 'bid') tellClosed(turn, from, auction.id)
+    if (response.kind === 'bid') notifyClosed(turn, from, auction.id)
     return undefined
   }
-  const standing = auction.entries[from]?.kind
-  if (standing !== 'asked' && !(auction.gossiped && standing !== 'bid')) return undefined
-  if (said.kind === 'refusal') {
-    const { reason, detail } = said
+  const entryKind = auction.entries[from]?.kind
+  if (entryKind !== 'asked' && !(auction.gossiped && entryKind !== 'bid')) return undefined
+  if (response.kind === 'refusal') {
+    const { reason, detail } = response
     setEntry(turn, key, from, { kind: 'refused', reason, detail })
   } else {
-    const entry = bidEntry(turn, documentOf(turn, auction.job), said, message)
+    const entry = bidEntry(turn, documentOf(turn, auction.job), response, message)
     if (!entry) return count(turn, 'answer_without_tariff')
     setEntry(turn, key, from, entry)
   }
@@ -196,14 +196,14 @@ export function onAnswer(turn: Turn, from: SiteName, message: MessageOf<'answer'
 
 function closeIfAnswered(turn: Turn, key: string, id: string): void {
   const now = turn.view.get('auctions', key)
-  // Nobody knows which sites have received a call by gossip, so its window is waited out.
+  // The recipients of a gossiped call are unknown, so such a round runs for the full window.
   const answered =
     now && !now.gossiped && Object.values(now.entries).every((entry) => entry.kind !== 'asked')
   if (answered) closeAuction(turn, id)
 }
 
-/** [ANNOUNCE-12] A call by gossip asks every member that the job does not rule out. */
-function wasAsked(turn: Turn, auction: Auction, site: SiteName): boolean {
+/** [ANNOUNCE-12] A gossiped call addresses every member that the job does not exclude. */
+function wasCalled(turn: Turn, auction: Auction, site: SiteName): boolean {
   if (!auction.gossiped) return auction.entries[site] !== undefined
   const { place, sites } = documentOf(turn, auction.job)
   const job = turn.view.get('jobs', auction.job)
@@ -218,11 +218,11 @@ function setEntry(turn: Turn, key: string, site: SiteName, entry: AuctionEntry):
   change(turn, 'auctions', key, { entries: { ...auction.entries, [site]: entry } })
 }
 
-function tellClosed(turn: Turn, site: SiteName, auction: string): void {
+function notifyClosed(turn: Turn, site: SiteName, auction: string): void {
   send(turn, site, { kind: 'auction_closed', auction })
 }
 
-/** Ends a round: ranks the bids, awards tasks and tells the losers. */
+/** Closes a round: ranks the bids, awards tasks and notifies the losing bidders. */
 export function closeAuction(turn: Turn, id: string): void {
   const key = turn.view.get('auctionKeys', id)
   const auction = key === undefined ? undefined : turn.view.get('auctions', key)
@@ -247,7 +247,9 @@ export function closeAuction(turn: Turn, id: string): void {
     const progress = unpaid === undefined ? {} : { lastProgressEpochMs: turn.now }
     const why =
       awarded > 0
-        ? { note: `${awarded} of its tasks awarded in round ${auction.round}` }
+        ? {
+            note: `${awarded} ${awarded === 1 ? 'task' : 'tasks'} awarded in round ${auction.round}`,
+          }
         : working
           ? {}
           : whyIdle(turn, job, open, unpaid)
@@ -257,8 +259,8 @@ export function closeAuction(turn: Turn, id: string): void {
 }
 
 /**
- * [ANNOUNCE-13] No other site's offer is known, or no site has answered. The directory may be
- * wrong, so the call goes out once more, by gossip, for one more window.
+ * [ANNOUNCE-13] Repeats the call by gossip for one more window if no other site's offer is known or
+ * no site has responded, since the directory may be out of date.
  */
 function callByGossip(turn: Turn, key: string, auction: Auction): boolean {
   const { view, self, now } = turn
@@ -266,10 +268,10 @@ function callByGossip(turn: Turn, key: string, auction: Auction): boolean {
   if (auction.gossiped || job?.state.kind !== 'open') return false
   if (documentOf(turn, job.id).place === 'home') return false
   const others = [...view.entries('offers')].some(([site]) => site !== self.site)
-  const standings = Object.values(auction.entries).map((entry) => entry.kind)
+  const kinds = Object.values(auction.entries).map((entry) => entry.kind)
   const unanswered =
-    standings.includes('asked') && standings.every((kind) => kind === 'asked' || kind === 'unfit')
-  const alone = !others && !standings.includes('bid')
+    kinds.includes('asked') && kinds.every((kind) => kind === 'asked' || kind === 'unfit')
+  const alone = !others && !kinds.includes('bid')
   if (!(alone || unanswered) || [...view.entries('links')].length === 0) return false
   const closesEpochMs = now + self.market.windowMs
   change(turn, 'auctions', key, { gossiped: true, closesEpochMs })
@@ -281,19 +283,18 @@ function callByGossip(turn: Turn, key: string, auction: Auction): boolean {
   return true
 }
 
-/** Tells the losers, so that they free the slots that they reserved. */
+/** Notifies the losing bidders, so that they free their reserved slots. */
 export function tellLosers(turn: Turn, key: string): void {
   const auction = turn.view.get('auctions', key)
   if (!auction || auction.told || auction.closedEpochMs === 0) return
   change(turn, 'auctions', key, { told: true })
   for (const [site, entry] of Object.entries(auction.entries)) {
-    if (entry.kind === 'bid' && entry.awarded === 0) tellClosed(turn, site as SiteName, auction.id)
+    if (entry.kind === 'bid' && entry.awarded === 0)
+      notifyClosed(turn, site as SiteName, auction.id)
   }
 }
 
-/**
- * [AWARD-4] A winner has declined: the next best bid of the auction gets its tasks, if it stands.
- */
+/** [AWARD-4] Awards the tasks that a winner declined to the next best bid that is still valid. */
 export function awardNext(turn: Turn, contract: HomeContract, reason: string): void {
   const key = turn.view.get('auctionKeys', contract.auction)
   const auction = key === undefined ? undefined : turn.view.get('auctions', key)
@@ -303,7 +304,7 @@ export function awardNext(turn: Turn, contract: HomeContract, reason: string): v
   if (job.state.kind === 'open' && !auction.told) award(turn, key, job)
 }
 
-/** [ALLOW-5] Undefined: it is not the allowance that kept the round from placing something. */
+/** [ALLOW-5] Returns a job note if the allowance prevented placement in the latest round. */
 export function whyUnpaid(turn: Turn, job: Job): string | undefined {
   const auction = turn.view.get('auctions', auctionKey(job.id, job.round))
   if (!auction) return undefined
@@ -314,11 +315,11 @@ export function whyUnpaid(turn: Turn, job: Job): string | undefined {
     'credit' in unnamed ||
     Object.values(entries).some((entry) => entry.kind === 'unfit' && entry.reason === 'credit')
   if (of !== undefined && lacksCredit) {
-    const most = turn.view.get('projects', project)?.most
-    // The whole project never gets so much.
+    const limit = turn.view.get('projects', project)?.most
+    // One task costs more than the project can ever be granted.
     const isTooMuch =
-      most !== undefined && cheapestTask(turn, job.id, offersUnpaid(turn, job)) > most
-    return isTooMuch ? undefined : `it waits for ${of} to give its project more`
+      limit !== undefined && cheapestTask(turn, job.id, offersUnpaid(turn, job)) > limit
+    return isTooMuch ? undefined : `waiting for ${of} to grant the project more credit`
   }
   const caps = Object.values(entries).flatMap((entry) =>
     entry.kind === 'bid' && entry.taskCap > 0n ? [entry.taskCap] : [],
@@ -362,8 +363,8 @@ function award(turn: Turn, key: string, job: Job): number {
     const wanted = allotments.get(host) ?? 0
     const contract =
       wanted > 0 ? openContractWith(turn, job.id, entry, plan && { planned: wanted }) : undefined
-    const room = plan ? entry.bid.slots || entry.bid.queue_slots : wanted
-    const awarded = contract ? commitTasks(turn, contract.id, Math.min(wanted, room)) : 0
+    const slots = plan ? entry.bid.slots || entry.bid.queue_slots : wanted
+    const awarded = contract ? commitTasks(turn, contract.id, Math.min(wanted, slots)) : 0
     placed += awarded
     const old = turn.view.get('auctions', key)!.entries[host]
     if (old?.kind !== 'bid') return
@@ -374,7 +375,7 @@ function award(turn: Turn, key: string, job: Job): number {
     bid: { host },
   } of all.filter((one) => !ranked.includes(one))) {
     const old = turn.view.get('auctions', key)!.entries[host]
-    const detail = `the job is at no more than ${document.sites_max} at a time`
+    const detail = `the job's site limit (${document.sites_max}) is reached`
     const leftOut = { reason: 'too_many_sites', detail } as const
     if (old?.kind === 'bid') setEntry(turn, key, host, { ...old, leftOut })
   }
@@ -391,7 +392,7 @@ function affordableTasks(
   return tasks > BigInt(limits.tasksPerJob) ? limits.tasksPerJob : Number(tasks)
 }
 
-/** Our side of the contract is issued before the award. A home that is its own host issues none. */
+/** Issues the home's side of the contract before the award. Local work needs no statement. */
 function openContractWith(
   turn: Turn,
   id: JobId,
@@ -403,7 +404,7 @@ function openContractWith(
   const local = bid.host === self.site
   if (outboxFull(turn, bid.host)) return undefined
   const own = local && taskCap > 0n ? ownPrice(turn, documentOf(turn, id)) : undefined
-  // The price is not known, such as just after a start. The next round has it.
+  // The local price is not known yet, for example just after startup. The next round retries.
   if (local && taskCap > 0n && !own) return undefined
   let sid: HomeContract['sid'] = ''
   if (!local) {

@@ -1,4 +1,5 @@
-// Checks the claims of hosts against their own reports, and accepts what the reports bear out.
+// Verifies the claims of hosts against their task reports, and accepts the amounts that the reports
+// support.
 
 import { trancheIdOf, type Sid, type SiteName, type TrancheId } from '../../base/ids.ts'
 import {
@@ -30,7 +31,7 @@ import { change, count, setTimer, type Turn } from '../model/turn.ts'
 import { isOver } from './records.ts'
 import { freeReservation } from './tranches.ts'
 
-/** Adds up the usage of ended tasks, each by the first report of its end. */
+/** Accumulates the usage of finished tasks, using the first final report of each task. */
 export function noteUsage(turn: Turn, id: TrancheId, report: Report): void {
   const tranche = turn.view.get('homeTranches', id)
   const isFree = tranche?.hold === '' && tranche.cap === 0n
@@ -58,7 +59,7 @@ export function onUsage(turn: Turn, from: SiteName, hold: Sid, final: 0 | 1): vo
   acceptIfDue(turn, tranche.id)
 }
 
-/** Accepts what can be accepted now of the tranche's claims. Doing it again changes nothing. */
+/** Accepts as much of the tranche's claims as is currently due. Idempotent. */
 export function acceptIfDue(turn: Turn, id: TrancheId): void {
   const { view } = turn
   const tranche = view.get('homeTranches', id)
@@ -78,14 +79,17 @@ interface Claimed {
   readonly claim: OpenClaim
 }
 
-/** [TRANCHE-8] Accepts a claim for tasks that still run, as far as the reports bear it out. */
+/**
+ * [TRANCHE-8] Accepts an interim claim for running tasks, up to the amount that the reports
+ * support.
+ */
 function acceptInterim(turn: Turn, tranche: HomeTranche, { hold, claim }: Claimed): void {
   if (claim.amount <= hold.accepted) return noteTrouble(turn, tranche, '')
-  const carried = reportedSoFar(turn, tranche, hold)
-  const worth = chargeFor(turn.view, hold, carried)
-  const isCarried = isWithin(hold.used, carried) || worth >= claim.amount
-  noteTrouble(turn, tranche, isCarried ? '' : excessText(tranche, hold.used, carried))
-  const amount = isCarried ? claim.amount : worth
+  const supported = reportedSoFar(turn, tranche, hold)
+  const worth = chargeFor(turn.view, hold, supported)
+  const isSupported = isWithin(hold.used, supported) || worth >= claim.amount
+  noteTrouble(turn, tranche, isSupported ? '' : excessText(tranche, hold.used, supported))
+  const amount = isSupported ? claim.amount : worth
   if (amount <= hold.accepted) return
   const issued = issue(turn, {
     kind: 'accept',
@@ -98,7 +102,7 @@ function acceptInterim(turn: Turn, tranche: HomeTranche, { hold, claim }: Claime
   if (!issued.ok) return count(turn, `accept_refused_${issued.refusal.reason}`)
   count(turn, 'interim_accepted')
   const now = turn.view.get('homeTranches', tranche.id) ?? tranche
-  const paid = isCarried ? hold.used : leastUsage(hold.used, carried)
+  const paid = isSupported ? hold.used : leastUsage(hold.used, supported)
   const accepted = mostUsage(now.accepted, paid)
   change(turn, 'homeTranches', tranche.id, { accepted })
 }
@@ -124,17 +128,17 @@ function reportedSoFar(turn: Turn, tranche: HomeTranche, hold: HoldRecord): Usag
   )
 }
 
-/** [TRANCHE-3] [TRANCHE-9] What was disputed is left to the operators. */
+/** [TRANCHE-3] [TRANCHE-9] Accepts a final claim. Disputed claims are left to the operators. */
 function acceptFinal(turn: Turn, tranche: HomeTranche, { hold, claim }: Claimed): void {
   if (hold.disputed !== '') return noteTrouble(turn, tranche, '')
-  const most = mostUsage(tranche.reported, tranche.accepted)
+  const limit = mostUsage(tranche.reported, tranche.accepted)
   const worth = chargeFor(turn.view, hold, tranche.reported)
   const isLowered = hold.asks < claim.amount && hold.asks <= larger(worth, hold.accepted)
-  const isCarried = isWithin(hold.used, most) || isLowered
-  const trouble = isCarried ? '' : excessText(tranche, hold.used, most)
+  const isSupported = isWithin(hold.used, limit) || isLowered
+  const trouble = isSupported ? '' : excessText(tranche, hold.used, limit)
   if (trouble !== '' && trouble !== tranche.trouble) count(turn, 'claims_beyond_reports')
   noteTrouble(turn, tranche, trouble)
-  if (!isCarried) return
+  if (!isSupported) return
   const amount = hold.asks < claim.amount ? hold.asks : claim.amount
   const issued = issue(turn, {
     kind: 'accept',
@@ -158,12 +162,12 @@ function noteTrouble(turn: Turn, { id }: HomeTranche, trouble: string): void {
   }
 }
 
-/** When the hold has ended, by whatever statement, the unspent part of its reservation is free. */
+/** Releases the unspent part of the reservation once any statement has ended the credit hold. */
 export function freeIfEnded(turn: Turn, id: TrancheId): void {
   const tranche = turn.view.get('homeTranches', id)
   if (!tranche || tranche.hold === '') return
   const end = endOf(turn, tranche)
-  // The tranche must not be over while its host still has to answer or to send results.
+  // The tranche must stay open while the host still owes an award response or results.
   const isWaiting =
     tranche.state.kind === 'awarded' ||
     (tranche.state.kind === 'live' && !hasAllResults(turn, tranche))
@@ -175,7 +179,7 @@ export function freeIfEnded(turn: Turn, id: TrancheId): void {
   turn.toPlace.add(tranche.job)
 }
 
-/** How the hold ended; undefined while it is open. */
+/** Returns how the credit hold ended, or undefined while it is open. */
 function endOf(turn: Turn, tranche: HomeTranche): HomeTranche['ended'] {
   const hold = tranche.hold === '' ? undefined : turn.view.get('ledgerHolds', tranche.hold)
   if (!hold) return tranche.ended ?? { how: 'closed', paid: zeroMicrocredits }
@@ -184,9 +188,7 @@ function endOf(turn: Turn, tranche: HomeTranche): HomeTranche['ended'] {
   return { how, paid: hold.accepted }
 }
 
-/**
- * Copies how holds ended before the ledger forgets them: tranches that wait for results need it.
- */
+/** Copies hold outcomes before the ledger evicts them, for tranches that still await results. */
 export function keepOutcomes(turn: Turn, host: SiteName): void {
   for (const [id, tranche] of Array.from(turn.view.entries('homeTranches'))) {
     if (tranche.host !== host || tranche.state.kind === 'settled' || tranche.hold === '') continue
@@ -196,7 +198,7 @@ export function keepOutcomes(turn: Turn, host: SiteName): void {
   acceptDueOf(turn, host)
 }
 
-/** Looks at all open tranches of a host: a statement about disputes may have ended their holds. */
+/** Checks all open tranches at a host, because a dispute statement may have ended their holds. */
 export function acceptDueOf(turn: Turn, host: SiteName): void {
   for (const [id, tranche] of Array.from(turn.view.entries('homeTranches'))) {
     const isOpen = tranche.host === host && tranche.state.kind !== 'settled'
@@ -204,19 +206,19 @@ export function acceptDueOf(turn: Turn, host: SiteName): void {
   }
 }
 
-/** A sentence for both operators: the claim is more than was reported. */
-function excessText({ id }: HomeTranche, used: UsageTotal, most: UsageTotal): string {
-  const words = (of: UsageTotal): string =>
+/** Describes a claim that exceeds the reported usage. The operators of both sites see this text. */
+function excessText({ id }: HomeTranche, used: UsageTotal, limit: UsageTotal): string {
+  const format = (of: UsageTotal): string =>
     Object.entries({ task: of.tasks, 'core-second': of.core_s, 'GiB-second': of.gib_s })
       .map(([unit, amount]) => `${amount} ${unit}${amount === 1 ? '' : 's'}`)
       .join(', ')
-  return `it claims ${words(used)}, but has reported ${words(most)} (tranche ${id})`
+  return `it claims ${format(used)} but reported only ${format(limit)} (tranche ${id})`
 }
 
-/** Whether every task of the tranche is over, or is placed elsewhere. */
+/** Returns whether every task of the tranche has finished or been placed elsewhere. */
 export function hasAllResults(turn: Turn, tranche: HomeTranche): boolean {
   if (rangesSize(tranche.open) > 0) return false
-  // Called for each of thousands of results, so tasks whose results are here are left out.
+  // This runs for each of thousands of results, so skip tasks whose results have arrived.
   for (const task of rangesValues(subtractRanges(tranche.tasks, tranche.taken))) {
     const known = turn.view.get('homeTasks', taskKey(tranche.job, task))
     if (known?.tranche === tranche.id && !isOver(known) && known.state !== 'waiting') return false

@@ -1,12 +1,12 @@
-// Answers a host that calls for the contract's clause, because the home has not answered its final
-// claim.
+// Responds to a host that invokes the contract's clause because the home has not responded to its
+// final claim.
 
 import { trancheIdOf, type Sid, type SiteName, type TrancheId } from '../../base/ids.ts'
 import { issue } from '../ledger/delivery.ts'
 import { count, setTimer, type Turn } from '../model/turn.ts'
 import { freeIfEnded, hasAllResults } from './claims.ts'
 
-const againMs = 60_000
+const retryMs = 60_000
 
 export function onClause(turn: Turn, from: SiteName, hold: Sid): void {
   const tranche = turn.view.get('homeTranches', trancheIdOf(hold))
@@ -14,7 +14,8 @@ export function onClause(turn: Turn, from: SiteName, hold: Sid): void {
 }
 
 /**
- * [CLAUSE-2] Accepts what the clause says, and no more, once it is true by our own log and clock.
+ * [CLAUSE-2] Accepts exactly the amount due under the clause, once the local ledger and clock
+ * confirm that it applies.
  */
 export function answerClause(turn: Turn, id: TrancheId): void {
   const { view, now } = turn
@@ -26,9 +27,9 @@ export function answerClause(turn: Turn, id: TrancheId): void {
   if (hold.clause <= hold.accepted || hold.disputed !== '' || tranche.claimedEpochMs === 0) return
   const dueMs = tranche.claimedEpochMs + terms.accept_s * 1000
   if (now < dueMs) return setTimer(turn, `clause/${id}`, dueMs)
-  // A host that is paid in full would delete the results that are still to be fetched.
+  // A host that is paid in full would delete results that have not been fetched yet.
   if (tranche.state.kind === 'live' && !hasAllResults(turn, tranche)) {
-    return setTimer(turn, `clause/${id}`, now + againMs)
+    return setTimer(turn, `clause/${id}`, now + retryMs)
   }
   const amount = hold.clause < hold.asks ? hold.clause : hold.asks
   const issued = issue(turn, {
@@ -39,7 +40,7 @@ export function answerClause(turn: Turn, id: TrancheId): void {
     amount,
     final: amount === claim.amount ? 1 : 0,
   })
-  if (!issued.ok) return setTimer(turn, `clause/${id}`, now + againMs)
+  if (!issued.ok) return setTimer(turn, `clause/${id}`, now + retryMs)
   count(turn, 'clauses_answered')
   freeIfEnded(turn, id)
 }

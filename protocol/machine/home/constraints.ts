@@ -1,5 +1,5 @@
-// Takes the wishes that come with a new job, says what is wrong with wishes, and rules out the bids
-// that they do not allow. Later wishes are in alter.ts, the times of a job in deadlines.ts.
+// Validates and stores the constraints submitted with a job, and excludes bids that violate them.
+// See alter.ts for later changes and deadlines.ts for deadlines.
 
 import type { JobId } from '../../base/ids.ts'
 import { timeText } from '../../base/iso-time.ts'
@@ -27,32 +27,38 @@ import type { BidEntry } from './prices/bid-entry.ts'
 import { documentOf } from './records.ts'
 import type { Entries } from './shortlist.ts'
 
-/** Whatever else a job asks for its owner has signed in the job itself. */
-const withJob: ReadonlySet<string> = new Set([...Object.keys(constraintFields), 'sites', 'budget'])
+/** Constraints that may accompany a submission. All others are part of the signed job document. */
+const submitFields: ReadonlySet<string> = new Set([
+  ...Object.keys(constraintFields),
+  'sites',
+  'budget',
+])
 
-/** [JOB-13] Why a job cannot be taken with these wishes; undefined: it can. */
+/**
+ * [JOB-13] Returns why these constraints cannot accompany a submission, or undefined if they can.
+ */
 export function wrongWithJob(turn: Turn, change: JobChange): string | undefined {
-  const other = Object.keys(change).find((name) => !withJob.has(name))
+  const other = Object.keys(change).find((name) => !submitFields.has(name))
   if (other === undefined) return wrongConstraints(turn, change)
-  return `${other} is signed in the job itself; with it come only ${[...withJob].join(', ')}`
+  return `${other} must be set in the signed job; a submission can add only ${[...submitFields].join(', ')}`
 }
 
-/** Why these wishes cannot be heeded; undefined: they can. */
+/** Returns why these constraints are invalid, or undefined if they are valid. */
 export function wrongConstraints({ view, self, now }: Turn, change: JobChange): string | undefined {
   for (const site of change.sites ?? []) {
     if (site !== self.site && !view.get('members', site)) return noMemberText(view, site)
   }
   if ((change.notify ?? []).length > 0 && self.tellsOwners !== true) {
-    return 'notify: this site sends no messages; its administrator can set notify.mail'
+    return 'notify: notifications are not configured at this site; an administrator can set notify.mail'
   }
   for (const name of ['deadline_ms', 'start_by_ms'] as const) {
     const at = change[name] ?? 0
-    if (at > 0 && at <= now) return `${name}: this time is over; expected a time to come`
+    if (at > 0 && at <= now) return `${name}: the time is in the past; expected a future time`
   }
   return undefined
 }
 
-/** They count from the first round. An `alter` is remembered as a request that was done. */
+/** Stores the constraints before the first round. An `alter` is recorded as a completed request. */
 export function takeConstraints(turn: Turn, { job, alter, usual }: EventOf<'jobSubmitted'>): void {
   const changed = { ...usual, ...alter?.change }
   if (!alter && Object.keys(changed).length === 0) return
@@ -76,7 +82,7 @@ export function takeConstraints(turn: Turn, { job, alter, usual }: EventOf<'jobS
   })
 }
 
-/** The bid with the slots that the wishes of the job allow now, or why it gets no task. */
+/** Returns the bid reduced to the slots that the job's constraints allow, or why it is excluded. */
 export function withinConstraints(
   turn: Turn,
   id: JobId,
@@ -99,16 +105,18 @@ export function withinTerms(
   const expensive = whyTooExpensive(turn, document, bid)
   if (expensive !== undefined) return { bid, leftOut: { reason: 'too_dear', detail: expensive } }
   if (!times) return { bid }
-  const { slots, queueSlots } = roomInTime(times, roomOf(bid), turn.now)
+  const { slots, queueSlots } = roomInTime(times, slotsOf(bid), turn.now)
   if (slots + queueSlots > 0) return { bid: { ...bid, slots, queue_slots: queueSlots } }
   const startMs = turn.now + (bid.slots > 0 ? 0 : bid.queue_seconds * 1_000)
   const doneMs = startMs + runMs(times.walltimeSeconds, bid.speed_permille)
   const detail =
-    startMs > times.startMs ? `starts by ${timeText(startMs)}` : `done by ${timeText(doneMs)}`
+    startMs > times.startMs
+      ? `would start by ${timeText(startMs)}`
+      : `would finish by ${timeText(doneMs)}`
   return { bid, leftOut: { reason: 'too_late', detail } }
 }
 
-function roomOf(bid: Bid): TimedRoom {
+function slotsOf(bid: Bid): TimedRoom {
   return {
     slots: bid.slots,
     queueSlots: bid.queue_slots,
@@ -117,7 +125,7 @@ function roomOf(bid: Bid): TimedRoom {
   }
 }
 
-/** [AWARD-6] Where late tasks run all the same, sites that can make it come first. */
+/** [AWARD-6] For jobs that run even when late, ranks sites that can meet the deadline first. */
 export function inTimeFirst(
   turn: Turn,
   document: WishedJob,
@@ -125,27 +133,27 @@ export function inTimeFirst(
 ): readonly RankedBid[] {
   const times = document.late === 'finish' ? timesOf(document) : undefined
   if (!times) return ranked
-  const makesIt = ({ bid }: RankedBid): boolean => {
-    const { slots, queueSlots } = roomInTime(times, roomOf(bid), turn.now)
+  const isInTime = ({ bid }: RankedBid): boolean => {
+    const { slots, queueSlots } = roomInTime(times, slotsOf(bid), turn.now)
     return slots + queueSlots > 0
   }
-  return [...ranked.filter(makesIt), ...ranked.filter((one) => !makesIt(one))]
+  return [...ranked.filter(isInTime), ...ranked.filter((one) => !isInTime(one))]
 }
 
-/** [AWARD-7] `asks 2.40 a core-hour`; undefined: no ceiling of the job is below that. */
+/** [AWARD-7] Describes how the bid exceeds a price limit of the job, or returns undefined. */
 export function whyTooExpensive(turn: Turn, document: WishedJob, bid: Bid): string | undefined {
   const { view, self, now } = turn
   const tariff = view.get('ledgerTariffs', bid.tariff)
-  // A site asks nothing of its own jobs.
+  // Price limits do not apply to the home's own bid.
   if (!document.at_most || !tariff || bid.host === self.site) return undefined
   const task = pricedTask(self.site, document)
   const offer = view.get('offers', bid.host)?.offer
-  // Without its list all of the price counts for the cores.
+  // Without the site's price list, the entire price is attributed to the cores.
   const row = offer && rowFor(pricesOf(offer), task, now)
   return tooExpensive(document.at_most, askedBy(tariff, bid.factor_permille, row, task))
 }
 
-/** Of the bids that wishes rule out: what the cheapest one asks, or when the soonest is done. */
+/** Describes the cheapest or earliest bid among those that the job's constraints exclude. */
 export function nearestLeftOut(entries: Readonly<Entries>): string | undefined {
   const left = Object.entries(entries).flatMap(([site, entry]) =>
     entry.kind === 'bid' && entry.leftOut && entry.leftOut.reason !== 'too_many_sites'

@@ -1,8 +1,9 @@
-// Keeps the times that an owner has set for a job: takes tasks back from hosts where they would
-// start too late, and ends those that no site can do in time any more.
+// Enforces the deadline and latest start time of a job: recalls tasks from hosts where they would
+// start too late, and cancels tasks that no site can run in time.
 //
-// Invariant: a task that runs is never ended. So a task is first held at its host, and taken back
-// when the host has reported it as held: one that has started meanwhile runs on.
+// Invariant: a running task is never terminated. A task is therefore first held at its host, and
+// recalled only after the host reports it as held. A task that starts in the meantime keeps
+// running.
 
 import { clip } from '../../base/clip.ts'
 import { compareBytes, type JobId, type SiteName } from '../../base/ids.ts'
@@ -38,12 +39,12 @@ import { closeContract, documentOf, dropWaiting, openContracts, unplaced } from 
 import { attributesOf } from './shortlist.ts'
 import { order, roomFor, tranchesWith } from './task-control.ts'
 
-/** A host that does not report within this time that a task is held may be unable to hold it. */
+/** A host that does not report a task as held within this time may be unable to hold it. */
 const holdMsMax = 60_000
-const againMs = 5_000
+const retryMs = 5_000
 const everyTask: Ranges = [[0, limits.taskNumberMax]]
 
-/** The times that no task may miss; undefined: there are none, or it runs all the same. */
+/** Returns the job's strict time limits, or undefined if it has none or may run late. */
 export function strictTimes(turn: Turn, id: JobId): Times | undefined {
   const changed = turn.view.get('jobOrders', id)?.changed
   if (!changed || changed.late === 'finish') return undefined
@@ -51,12 +52,12 @@ export function strictTimes(turn: Turn, id: JobId): Times | undefined {
   return isTimed ? timesOf(documentOf(turn, id)) : undefined
 }
 
-/** How many more tasks may go to a host by the times of the job. */
+/** Returns how many more tasks a host can be given without missing the job's time limits. */
 export function leftInTime(turn: Turn, contract: HomeContract): number {
   const times = strictTimes(turn, contract.job)
   if (!times) return Infinity
-  const room = { ...contract, queueSeconds: contract.queueSeconds ?? 0 }
-  return Math.max(0, tasksInTime(times, room, turn.now) - contract.outstanding)
+  const slots = { ...contract, queueSeconds: contract.queueSeconds ?? 0 }
+  return Math.max(0, tasksInTime(times, slots, turn.now) - contract.outstanding)
 }
 
 interface Fastest {
@@ -64,7 +65,7 @@ interface Fastest {
   readonly speedPermille: number
 }
 
-/** The fastest site that could ever run such a task, as far as offers are known. */
+/** Returns the fastest site that could ever run the job's tasks, based on the known offers. */
 function fastestFor(turn: Turn, document: WishedJob): Fastest | undefined {
   const { cores, memory_mib, requirements, sites, place, walltime_seconds: walltime } = document
   const compiled = requirements === '' ? undefined : compileRequirement(requirements)
@@ -95,7 +96,7 @@ function runText({ walltimeSeconds }: Times, speedPermille: number): string {
   return formatDuration(Math.ceil(runMs(walltimeSeconds, speedPermille) / 1_000))
 }
 
-/** Whether offers of linked sites are still on their way. */
+/** Returns whether the offer of any linked site has yet to arrive. */
 function mayBeFaster({ view }: Turn): boolean {
   return [...view.entries('links')].some(([site]) => !view.get('offers', site))
 }
@@ -103,13 +104,13 @@ function mayBeFaster({ view }: Turn): boolean {
 const referenceSpeed = 1_000
 const offersMsMax = 60_000
 
-/** [LATE-2] Why the times of a job cannot be kept, whatever site takes it; undefined: they can. */
+/** [LATE-2] Returns why no site can meet the job's time limits, or undefined if one may. */
 export function tooLate(turn: Turn, document: WishedJob): string | undefined {
   const times = timesOf(document)
   if (!times || document.late === 'finish') return undefined
   const from = Math.max(turn.now, document.begin_ms ?? 0)
   if (from > times.startMs) {
-    return `it may begin at ${timeText(from)}, and is to start by ${timeText(times.startMs)}`
+    return `the job cannot start before ${timeText(from)} but must start by ${timeText(times.startMs)}`
   }
   const speed = fastestFor(turn, document)?.speedPermille
   const isSure = speed !== undefined && !mayBeFaster(turn)
@@ -117,28 +118,28 @@ export function tooLate(turn: Turn, document: WishedJob): string | undefined {
   const left = Math.max(0, Math.floor((times.endMs - from) / 1_000))
   const minutes = left > 600 ? left - (left % 60) : left
   return (
-    `a task may take ${formatDuration(times.walltimeSeconds)}, the fastest site needs ` +
-    `${runText(times, speed)} for that, and ${timeText(times.endMs)} is in ` +
-    `${formatDuration(minutes)}: ask for less --walltime, or --late finish`
+    `a task with a walltime of ${formatDuration(times.walltimeSeconds)} needs ` +
+    `${runText(times, speed)} at the fastest site, but the deadline ${timeText(times.endMs)} ` +
+    `is in ${formatDuration(minutes)}; reduce --walltime or use --late finish`
   )
 }
 
-/** At the end of a step, for each job that was marked. Its timer marks it, too. */
+/** Runs at the end of a step for each marked job. The job's `late/` timer also marks it. */
 export function seeToTimes(turn: Turn, id: JobId): void {
   const job = turn.view.get('jobs', id)
-  const orders = turn.view.get('jobOrders', id)
-  const times = orders && strictTimes(turn, id)
-  if (job?.state.kind !== 'open' || !orders || (!times && !orders.recalled)) return
+  const control = turn.view.get('jobOrders', id)
+  const times = control && strictTimes(turn, id)
+  if (job?.state.kind !== 'open' || !control || (!times && !control.recalled)) return
   const planned = turn.view.get('timers', `late/${id}`) ?? 0
-  if (planned > turn.now && !orders.recalled) return endMissed(turn, job)
-  const chance = times ? lastChance(turn, job, times) : Infinity
+  if (planned > turn.now && !control.recalled) return endMissed(turn, job)
+  const cutoff = times ? startCutoff(turn, job, times) : Infinity
   const recalls = times ? recall(turn, job, times) : Infinity
-  const next = Math.min(chance, recalls, takeRecalled(turn, job))
+  const next = Math.min(cutoff, recalls, requeueRecalled(turn, job))
   setTimer(turn, `late/${id}`, next === Infinity ? undefined : next)
   endMissed(turn, job)
 }
 
-/** A tranche was given to a host: when it is time to look whether its tasks have started. */
+/** Schedules a check that the tasks of a newly awarded tranche have started in time. */
 export function lookInTime(turn: Turn, { job, speedPermille }: HomeContract): void {
   const times = strictTimes(turn, job)
   if (!times) return
@@ -147,16 +148,18 @@ export function lookInTime(turn: Turn, { job, speedPermille }: HomeContract): vo
   if (planned === undefined || planned > at) setTimer(turn, `late/${job}`, at)
 }
 
-/** Until when some site could do a task that starts at once. Notes when that is over. */
-function lastChance(turn: Turn, job: Job, times: Times): number {
-  const orders = turn.view.get('jobOrders', job.id)!
-  if (orders.missed) return Infinity
+/**
+ * Returns the last time at which a task could start at any site. Records a miss once it has passed.
+ */
+function startCutoff(turn: Turn, job: Job, times: Times): number {
+  const control = turn.view.get('jobOrders', job.id)!
+  if (control.missed) return Infinity
   const fastest = fastestFor(turn, documentOf(turn, job.id))
-  const chance = latestStart(times, fastest?.speedPermille ?? referenceSpeed)
-  if (turn.now <= chance) return chance + 1
-  if (turn.now < job.submittedEpochMs + offersMsMax && mayBeFaster(turn)) return turn.now + againMs
-  const words = missedText(turn, job, { times, fastest })
-  turn.view.put('jobOrders', job.id, { ...orders, missed: { words, tasks: 0 } })
+  const cutoff = latestStart(times, fastest?.speedPermille ?? referenceSpeed)
+  if (turn.now <= cutoff) return cutoff + 1
+  if (turn.now < job.submittedEpochMs + offersMsMax && mayBeFaster(turn)) return turn.now + retryMs
+  const message = missedText(turn, job, { times, fastest })
+  turn.view.put('jobOrders', job.id, { ...control, missed: { words: message, tasks: 0 } })
   return Infinity
 }
 
@@ -174,7 +177,7 @@ function missedText(
   const isStart = turn.now > times.startMs
   const what = isStart
     ? `cannot start by ${timeText(times.startMs)}`
-    : `cannot be done by ${timeText(times.endMs)}`
+    : `cannot finish by ${timeText(times.endMs)}`
   const latestMs = isStart ? times.startMs : times.endMs - reserveMs
   let soonest: { readonly site: string; readonly lateMs: number } | undefined
   const auction = turn.view.get('auctions', auctionKey(id, round))
@@ -186,40 +189,40 @@ function missedText(
   }
   if (soonest) {
     const more = formatDuration(Math.ceil(soonest.lateMs / 1_000))
-    return `${what}: ${soonest.site}, which bid the soonest, needs ${more} more`
+    return `${what}: the earliest bid, from ${soonest.site}, is ${more} too late`
   }
-  if (!fastest) return `${what}: no site that fits is known`
+  if (!fastest) return `${what}: no eligible site is known`
   const { site, speedPermille } = fastest
-  // More time is of no use where something else, such as the budget, kept the job from the site.
+  // More time would not help if something else, such as the budget, excluded the site.
   const entry = auction?.entries[site]
   if (
     (entry?.kind === 'unfit' && entry.reason !== 'not_shortlisted') ||
     (entry?.kind === 'refused' && entry.reason !== 'busy')
   ) {
-    return clip(`${what}: ${site}, the fastest, could not take it: ${entry.detail}`, 400)
+    return clip(`${what}: the fastest site, ${site}, could not accept it: ${entry.detail}`, 400)
   }
   const run = runText(times, speedPermille)
-  return `${what}: no site had room in time; ${site}, the fastest, may need ${run}`
+  return `${what}: no site had free slots in time; the fastest site, ${site}, may need ${run}`
 }
 
-/** [LATE-2] Tasks that no host has end at once when no site can do them in time any more. */
+/** [LATE-2] Cancels unplaced tasks as soon as no site can run them in time. */
 function endMissed(turn: Turn, { id }: Job): void {
   const job = turn.view.get('jobs', id)!
-  const orders = turn.view.get('jobOrders', id)!
+  const control = turn.view.get('jobOrders', id)!
   const tasks = rangesSize(unplaced(job))
-  if (!orders.missed || tasks === 0) return
-  const { words } = orders.missed
-  dropWaiting(turn, job, words)
-  const missed = { words, tasks: orders.missed.tasks + tasks }
-  turn.view.put('jobOrders', id, { ...orders, missed })
+  if (!control.missed || tasks === 0) return
+  const { words: message } = control.missed
+  dropWaiting(turn, job, message)
+  const missed = { words: message, tasks: control.missed.tasks + tasks }
+  turn.view.put('jobOrders', id, { ...control, missed })
   turn.toPlace.add(id)
 }
 
-/** [LATE-1] Holds the tasks that wait at a host where they would start too late now. */
+/** [LATE-1] Holds tasks that are queued at a host where they would now start too late. */
 function recall(turn: Turn, job: Job, times: Times): number {
   let next = Infinity
   const { again, recalled } = turn.view.get('jobOrders', job.id)!
-  let told = emptyRanges
+  let holding = emptyRanges
   for (const contract of openContracts(turn, job)) {
     if (turn.now > latestStart(times, contract.speedPermille)) closeContract(turn, contract)
   }
@@ -229,29 +232,29 @@ function recall(turn: Turn, job: Job, times: Times): number {
     const fresh = subtractRanges(subtractRanges(tasks, again), recalled?.tasks ?? emptyRanges)
     if (turn.now <= latest) next = Math.min(next, latest + 1)
     else if (rangesSize(fresh) === 0) continue
-    else if (roomFor(turn, [{ tranche }]) !== undefined) next = Math.min(next, turn.now + againMs)
+    else if (roomFor(turn, [{ tranche }]) !== undefined) next = Math.min(next, turn.now + retryMs)
     else {
       order(turn, tranche, { verb: 'hold', tasks: fresh })
-      told = addRanges(told, fresh)
+      holding = addRanges(holding, fresh)
     }
   }
-  if (rangesSize(told) === 0) return next
+  if (rangesSize(holding) === 0) return next
   turn.view.put('jobOrders', job.id, {
     ...turn.view.get('jobOrders', job.id)!,
-    recalled: { tasks: addRanges(recalled?.tasks ?? emptyRanges, told), sinceEpochMs: turn.now },
+    recalled: { tasks: addRanges(recalled?.tasks ?? emptyRanges, holding), sinceEpochMs: turn.now },
   })
   return next
 }
 
-/** [LATE-1] Takes back those that are held by now. Those that run, run on. */
-function takeRecalled(turn: Turn, job: Job): number {
-  const { recalled, ...orders } = turn.view.get('jobOrders', job.id)!
+/** [LATE-1] Requeues the recalled tasks that are now held. Running tasks continue. */
+function requeueRecalled(turn: Turn, job: Job): number {
+  const { recalled, ...control } = turn.view.get('jobOrders', job.id)!
   if (!recalled) return Infinity
   const until = recalled.sinceEpochMs + holdMsMax
-  let [again, left] = [orders.again, emptyRanges]
+  let [again, left] = [control.again, emptyRanges]
   for (const { tranche, tasks } of tranchesWith(turn, job, recalled.tasks, ['queued'])) {
     const open = subtractRanges(tasks, again)
-    // Until the host has answered, it may have started them.
+    // Until the host responds, it may have started these tasks.
     const hasAnswered = (turn.view.get('trancheOrders', tranche.id)?.open.length ?? 0) === 0
     const held = turn.now >= until && hasAnswered ? open : heldIn(turn, tranche, open)
     const isFull = rangesSize(held) > 0 && roomFor(turn, [{ tranche }]) !== undefined
@@ -263,11 +266,11 @@ function takeRecalled(turn: Turn, job: Job): number {
   }
   const waits = rangesSize(left) > 0
   turn.view.put('jobOrders', job.id, {
-    ...orders,
+    ...control,
     again,
     ...(waits && { recalled: { ...recalled, tasks: left } }),
   })
-  return waits ? Math.max(until, turn.now + againMs) : Infinity
+  return waits ? Math.max(until, turn.now + retryMs) : Infinity
 }
 
 function heldIn(turn: Turn, { job }: HomeTranche, tasks: Ranges): Ranges {

@@ -1,5 +1,5 @@
-// Says what a job would cost at each site by the offers that are known here. Nobody is asked, so
-// the web console has it at each pause while somebody writes a script.
+// Estimates the cost of a job at each site from the cached offers. No site is contacted, so the web
+// console can refresh the estimate whenever the user stops typing.
 
 import { limits } from '../../base/limits.ts'
 import { parseRanges, rangesSize } from '../../base/ranges.ts'
@@ -56,7 +56,7 @@ function estimatedSite(
   tasks: number,
   { offer, taskCap }: Candidate,
 ): EstimatedSite {
-  const room = Math.min(
+  const freeSlots = Math.min(
     offer.cores_free / cores,
     offer.memory_mib_free / memoryMib,
     gpus === 0 ? Infinity : (offer.gpus_free ?? 0) / gpus,
@@ -64,8 +64,8 @@ function estimatedSite(
   return {
     site: offer.site,
     cost: clampMicrocredits(taskCap * BigInt(tasks)),
-    // Who comes later does not overtake those that wait.
-    slots: offer.tasks_queued > 0 ? 0 : Math.min(tasks, Math.floor(room)),
+    // A new job does not overtake tasks that are already queued.
+    slots: offer.tasks_queued > 0 ? 0 : Math.min(tasks, Math.floor(freeSlots)),
     queued: offer.tasks_queued,
     speedPermille: offer.speed_permille,
   }

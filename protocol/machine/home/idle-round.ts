@@ -1,4 +1,4 @@
-// Explains a round of the auction that placed no task: a note for users, and a reason code.
+// Explains an auction round that placed no tasks, with a job note and a reason code.
 
 import type { Wait, WaitReason } from '../../rules/jobs/wait-reason.ts'
 import { siteCountsText } from '../../rules/market/site-counts.ts'
@@ -9,7 +9,9 @@ import { noPlanNote, wantsPlan } from './job-plan.ts'
 import { obstacleOf } from './obstacle.ts'
 import { budgetLeft, payableAt } from './records.ts'
 
-/** The first that any site gave is the job's reason: that site is the nearest to running it. */
+/**
+ * In priority order: the first match is the job's reason, as that site is closest to running it.
+ */
 const reasonsOfSites: readonly (readonly [WaitReason, readonly string[]])[] = [
   [
     'resources',
@@ -47,7 +49,7 @@ const reasonsOfSites: readonly (readonly [WaitReason, readonly string[]])[] = [
   ).map((reason) => [reason, [reason]] as const),
 ]
 
-/** @param unpaid why the allowance covers no task now, if that is so */
+/** @param unpaid why the allowance currently covers no task, if that is the case */
 export function whyIdle(
   turn: Turn,
   job: Job,
@@ -67,15 +69,15 @@ export function whyIdle(
   if (isLast && isBid) return { note: noPlanNote(turn, job, auction.entries), wait: { reason } }
   const obstacle = isBid ? undefined : obstacleOf(turn, job)
   if (obstacle) {
-    const note = `no site can run it now: it ${obstacle.detail}`
+    const note = `no eligible site: the job ${obstacle.detail}`
     return { note, wait: { reason: obstacle.reason, obstacle } }
   }
   if (counts.size === 0) {
-    return { note: 'no site can be seen; waiting for offers', wait: { reason } }
+    return { note: 'no sites are visible; waiting for offers', wait: { reason } }
   }
   const nearest = nearestLeftOut(auction.entries)
-  const note = `no site can run it now: ${siteCountsText(counts)}${nearest ? ` (${nearest})` : ''}`
-  return { note: isLast ? note : `${note}; it will be tried again`, wait: { reason } }
+  const note = `no site can run the job now: ${siteCountsText(counts)}${nearest ? ` (${nearest})` : ''}`
+  return { note: isLast ? note : `${note}; will retry`, wait: { reason } }
 }
 
 function reasonOf(turn: Turn, job: Job, entry: AuctionEntry): string {

@@ -1,6 +1,6 @@
-// Keeps the inputs of jobs that inherit files from the jobs that they wait for. The home merges the
-// parents' files with the inputs sent (rules/jobs/inherit.ts) before it places a task. Each tranche
-// gets the newest merged tree.
+// Tracks the inputs of jobs that inherit files from their dependencies. Before placing a task, the
+// home merges the parents' files with the submitted inputs (rules/jobs/inherit.ts). Each tranche
+// receives the latest merged tree.
 
 import { compareBytes, parseHash, type Hash, type JobId, type SiteName } from '../../base/ids.ts'
 import {
@@ -21,7 +21,7 @@ import { taskKey, type CoreTables, type InheritedInputs } from '../model/tables.
 import type { Turn } from '../model/turn.ts'
 import { closeContract, documentOf, isOver, openContracts, tasksOf } from './records.ts'
 
-/** The trees that one task was given and has left; '' for none. */
+/** The input and output trees of one parent task; '' means none. */
 export interface Left {
   readonly job: JobId
   readonly task: number
@@ -35,55 +35,55 @@ type Reads = Pick<View<CoreTables>, 'get' | 'entries'>
 
 const nothingYet: InheritedInputs = { wish: 0, past: [], from: [], bytesCalled: 0, tries: 0 }
 
-export function inherits({ inherits: constraint, after = [] }: JobDocument): boolean {
-  return constraint === 1 && after.length > 0
+export function inherits({ inherits: flag, after = [] }: JobDocument): boolean {
+  return flag === 1 && after.length > 0
 }
 
-/** The inputs for the next tasks; undefined: those that the signed job names. */
+/** Returns the inputs for the next tasks, or undefined to use those in the signed job. */
 export function inheritedInputs(turn: Turn, id: JobId): InputTree | undefined {
   const document = documentOf(turn, id)
-  const laid = inherits(document) ? turn.view.get('inherited', id)?.inputs : undefined
-  if (laid) return laid
+  const merged = inherits(document) ? turn.view.get('inherited', id)?.inputs : undefined
+  if (merged) return merged
   const tree = parseHash(turn.view.get('jobOrders', id)?.changed.inputs ?? '')
   return tree && { tree, bytes: document.inputs_bytes }
 }
 
-/** [INHERIT-4] The size of the inputs that calls name. */
+/** [INHERIT-4] Returns the input size that calls for bids announce. */
 export function inputBytes(turn: Turn, id: JobId): number {
   const document = documentOf(turn, id)
-  const laid = inherits(document) ? turn.view.get('inherited', id) : undefined
-  return laid?.inputs ? laid.bytesCalled : document.inputs_bytes
+  const merged = inherits(document) ? turn.view.get('inherited', id) : undefined
+  return merged?.inputs ? merged.bytesCalled : document.inputs_bytes
 }
 
-/** Asks for the inputs of tasks that wait for nothing else. */
+/** Requests merged inputs for tasks that are otherwise ready. */
 export function askInputs(turn: Turn, job: JobId, tasks: Ranges): void {
   if (turn.effects.some((effect) => effect.kind === 'layInputs' && effect.job === job)) return
-  const constraint = turn.view.get('inherited', job)?.wish ?? 0
-  turn.effects.push({ kind: 'layInputs', job, wish: constraint, tasks })
+  const generation = turn.view.get('inherited', job)?.wish ?? 0
+  turn.effects.push({ kind: 'layInputs', job, wish: generation, tasks })
 }
 
-/** The job's dependencies have changed, so inputs that were requested before are void. */
+/** Invalidates earlier input requests after the job's dependencies have changed. */
 export function inheritAgain(turn: Turn, id: JobId): void {
   if (documentOf(turn, id).inherits !== 1) return
   const known = turn.view.get('inherited', id) ?? nothingYet
   turn.view.put('inherited', id, { ...known, wish: known.wish + 1, from: [], tries: 0 })
 }
 
-/** @returns whether these inputs are the ones that were requested last */
+/** Records merged inputs. Returns false if they do not belong to the latest request. */
 export function noteInputs(turn: Turn, event: EventOf<'inputsLaid'>, waits: boolean): boolean {
   const known = turn.view.get('inherited', event.job) ?? nothingYet
   const job = turn.view.get('jobs', event.job)
   if (!job || known.wish !== event.wish) return false
   const { inputs, past, from } = event
   const isMore = inputs.bytes > known.bytesCalled
-  // They will grow further while other parents are still open.
+  // The inputs will grow further while other parents are still active.
   const bytesCalled = isMore ? inputs.bytes * (waits ? 2 : 1) : known.bytesCalled
   turn.view.put('inherited', event.job, { ...known, inputs, past, from, bytesCalled, tries: 0 })
   if (isMore) for (const contract of openContracts(turn, job)) closeContract(turn, contract)
   return true
 }
 
-/** @returns failed attempts so far; undefined when these inputs are not wanted any more */
+/** Returns the number of failed attempts, or undefined if these inputs are no longer needed. */
 export function noteFailure(
   turn: Turn,
   { job, wish }: EventOf<'inputsNotLaid'>,
@@ -94,7 +94,7 @@ export function noteFailure(
   return known.tries + 1
 }
 
-/** Trees that tasks of the parents have left since the inputs were made, in order of their ends. */
+/** Returns the output trees of parent tasks that finished since the last merge, oldest first. */
 export function newlyLeft(view: Reads, id: JobId): readonly Left[] {
   const job = view.get('jobs', id)
   const document = documentNow(view, id)
@@ -131,19 +131,19 @@ export function newlyLeft(view: Reads, id: JobId): readonly Left[] {
     .map(({ left }) => left)
 }
 
-/** The inputs of a task's first run; undefined: those that the signed job names. */
+/** Returns the inputs of a task's first run, or undefined for those in the signed job. */
 export function firstInputs(view: Reads, { checkpoint, tranche }: HomeTask): Hash | undefined {
   return checkpoint ? checkpoint.firstInputs : view.get('homeTranches', tranche)?.inputs?.tree
 }
 
-/** All trees that tasks of a job were given, and the trees that the owner sent. */
+/** Returns all input trees of a job's tasks, including the trees that the owner submitted. */
 export function inputTrees(view: Reads, id: JobId): ReadonlySet<Hash> {
   const document = view.get('jobNotes', id)?.document
   const altered = view.get('jobOrders', id)?.changed.inputs
   const trees = new Set<string>([document?.inputs ?? '', altered ?? ''])
-  const made = view.get('inherited', id)
-  if (document && (made ?? altered)) {
-    trees.add(made?.inputs?.tree ?? '')
+  const inherited = view.get('inherited', id)
+  if (document && (inherited ?? altered)) {
+    trees.add(inherited?.inputs?.tree ?? '')
     for (const task of rangesValues(tasksOf(document))) {
       const known = view.get('homeTasks', taskKey(id, task))
       trees.add((known && firstInputs(view, known)) ?? '')
@@ -152,7 +152,7 @@ export function inputTrees(view: Reads, id: JobId): ReadonlySet<Hash> {
   return new Set([...trees].flatMap((tree) => parseHash(tree) ?? []))
 }
 
-/** Adds these tasks to `from`. */
+/** Returns `from` with these tasks added. */
 export function withLeft(
   from: InheritedInputs['from'],
   left: readonly Left[],
@@ -185,10 +185,10 @@ function parentsOf(view: Reads, job: Job, document: JobDocument): Job[] {
   return [...parents.values()]
 }
 
-/** [NAME-7] A job may wait for any job, but inherits files only from its owner's jobs. */
+/** [NAME-7] A job may depend on any job, but inherits files only from jobs of the same owner. */
 export function isSameOwner(view: Reads, parent: Job, { user, key }: JobDocument): boolean {
   const parentKey = view.get('jobNotes', parent.id)?.document.key ?? ''
-  // The name of a forgotten user may belong to a new user.
+  // The name of a removed user may have been reused.
   return (
     parentKey === key ||
     (parent.user === user && view.get('keys', parentKey)?.state !== 'forgotten')

@@ -1,6 +1,6 @@
-// Places a job as a whole: its first round finds a plan for all tasks that the budget covers, or
-// the job ends before anything has run. Afterwards no site gets more than the plan allows, so that
-// the budget covers the last task, too.
+// Implements all-or-nothing placement: either the first round finds a plan for all tasks within the
+// budget, or the job ends before anything has run. No site then receives more tasks than planned,
+// so that the budget also covers the last task.
 
 import { rangesSize } from '../../base/ranges.ts'
 import { formatCredits, formatDuration, microcredits, microcreditsMax } from '../../base/units.ts'
@@ -18,12 +18,12 @@ import { planBids, planConstraint } from './planning.ts'
 import { budgetLeft, closeContract, documentOf, openContracts, runningAuction } from './records.ts'
 import type { Entries } from './shortlist.ts'
 
-/** Whether a plan for all tasks is still to be found. */
+/** Returns whether the job still needs a plan for all of its tasks. */
 export function wantsPlan(turn: Turn, job: Job): boolean {
   return (documentOf(turn, job.id).whole ?? 0) > 0 && job.contracts.length === 0
 }
 
-/** [QUOTE-6] The soonest plan that the budget covers: how many tasks each site gets in all. */
+/** [QUOTE-6] Returns the number of tasks per site in the fastest plan within the budget. */
 export function wholePlan(turn: Turn, job: Job, entries: Readonly<Entries>): readonly Share[] {
   return bestPlan('soonest', plansOf(turn, job, entries))?.shares ?? []
 }
@@ -35,7 +35,7 @@ function plansOf(
   { isBound = true } = {},
 ): Plan[] {
   const document = documentOf(turn, job.id)
-  // The owner has chosen already: no rank counts.
+  // The owner has already chosen, so ranks are ignored.
   const bids = planBids(turn, document, entries).map((bid) => ({ ...bid, rank: 0n }))
   const budget = isBound ? budgetLeft(turn, job) : microcredits(microcreditsMax)
   const constraint = planConstraint(turn, document, { tasks: rangesSize(job.waiting), budget })
@@ -43,22 +43,22 @@ function plansOf(
   return plansFor(bids, isBound ? constraint : unbound)
 }
 
-/** Why the job ends without having run; undefined: it goes on. */
+/** Returns why the job ends without having run, or undefined if it continues. */
 export function whyNotWhole(turn: Turn, job: Job): string | undefined {
   const isOver = job.round > 0 && wantsPlan(turn, job) && !runningAuction(turn, job)
-  return isOver ? `${job.note}; nothing ran, nothing is charged` : undefined
+  return isOver ? `${job.note}; no tasks ran and nothing was charged` : undefined
 }
 
-/** What a round with bids says that has found no plan. */
+/** Returns the job note for a round that received bids but found no plan. */
 export function noPlanNote(turn: Turn, job: Job, entries: Readonly<Entries>): string {
   const plans = plansOf(turn, job, entries, { isBound: false })
   const soonest = bestPlan('soonest', plans)
   const size = rangesSize(job.waiting)
-  const tasks = size === 1 ? 'its task' : `its ${size} tasks`
-  if (!soonest) return `the sites that bid cannot take ${tasks} together`
+  const tasks = size === 1 ? 'the task' : `all ${size} tasks`
+  if (!soonest) return `the bidding sites combined cannot run ${tasks}`
   const { cost, doneSeconds } = soonest
   return (
-    `no plan for ${tasks} is as cheap and as soon as it was; the soonest costs at most ` +
+    `no plan for ${tasks} meets the quoted cost and time; the fastest costs at most ` +
     `${formatCredits(cost)} and takes ${formatDuration(doneSeconds)}`
   )
 }
@@ -69,21 +69,21 @@ function plannedSites(contracts: readonly HomeContract[]): PlannedSite[] {
   )
 }
 
-/** How many more tasks the plan allows a host; without a plan there is no bound. */
+/** Returns how many more tasks the plan allows at a host, or Infinity without a plan. */
 export function leftInPlan(turn: Turn, job: Job, contract: HomeContract): number {
   return contract.planned === undefined
     ? Infinity
     : roomInPlan(plannedSites(openContracts(turn, job)), contract)
 }
 
-/** Whether all open contracts are those of a plan, which still has room for the waiting tasks. */
+/** Returns whether an open contract belongs to a plan and still has planned tasks to receive. */
 export function followsPlan(turn: Turn, job: Job): boolean {
   return plannedSites(openContracts(turn, job)).some(({ planned, given }) => planned > given)
 }
 
 /**
- * Tasks wait although the plan was given out: a host has returned them. They are auctioned like
- * those of any other job.
+ * Abandons a fully assigned plan. Tasks that are still pending were returned by a host, and are
+ * auctioned like those of any other job.
  */
 export function leavePlan(turn: Turn, job: Job): void {
   const contracts = openContracts(turn, job)

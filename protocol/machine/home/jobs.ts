@@ -1,4 +1,5 @@
-// Takes jobs in at their home, cancels them, and deletes their records long after their end.
+// Accepts submitted jobs at their home, cancels them, and purges their records after the retention
+// period.
 
 import type { JobId } from '../../base/ids.ts'
 import { emptyRanges, rangesSize, rangesValues } from '../../base/ranges.ts'
@@ -18,37 +19,38 @@ import { grantNamed } from './users/allocations.ts'
 import { countJob, hasWaiting, queueRefusal } from './users/queues.ts'
 import { beginWaiting, isWaitedFor, submittedAt, wrongWait } from './waiting.ts'
 
-/** [JOB-6] The same signed note again is the same job, and gets the same answer. */
+/**
+ * [JOB-6] Resubmitting the same signed note refers to the same job and returns the same response.
+ */
 export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void {
   const { view, now } = turn
   const { job: signed, request } = event
   const known = view.get('jobs', signed.id)
   if (known) {
     if (known.sid !== signed.sid) {
-      const detail = `job ${signed.id} is another job; submit again`
+      const detail = `job id ${signed.id} is already in use; submit again`
       return answer(turn, request, { kind: 'refused', code: 'id_taken', detail })
     }
     return answerSubmitted(turn, request, known, true)
   }
-  const most = turn.self.jobsOpenMax
-  if (openJobs(turn) >= most) {
-    const detail = `${most} jobs are open at this site; wait until some have ended`
+  const limit = turn.self.jobsOpenMax
+  if (openJobs(turn) >= limit) {
+    const detail = `this site has reached its limit of ${limit} active jobs; wait for some to finish`
     return answer(turn, request, { kind: 'refused', code: 'too_many_jobs', detail })
   }
   const { document, note } = signed
   const { allocation } = document
   if (allocation !== undefined && !grantNamed(turn, allocation)) {
-    const detail =
-      `this site has no allocation ${allocation} that runs now; ` + 'see gridnode federation'
+    const detail = `this site has no active allocation ${allocation}; see gridnode federation`
     return answer(turn, request, { kind: 'refused', code: 'no_allocation', detail })
   }
   const wait = wrongWait(turn, document)
   if (wait !== undefined) {
     return answer(turn, request, { kind: 'refused', code: 'bad_dependency', detail: wait })
   }
-  const constraint = event.alter?.change && wrongWithJob(turn, event.alter.change)
-  if (constraint !== undefined) {
-    return answer(turn, request, { kind: 'refused', code: 'bad_wish', detail: constraint })
+  const constraintError = event.alter?.change && wrongWithJob(turn, event.alter.change)
+  if (constraintError !== undefined) {
+    return answer(turn, request, { kind: 'refused', code: 'bad_wish', detail: constraintError })
   }
   const late = event.alter && tooLate(turn, { ...document, ...event.alter.change })
   if (late !== undefined) {
@@ -85,7 +87,7 @@ export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void
     lastProgressEpochMs: now,
     contracts: [],
     state: { kind: 'open' },
-    note: 'waiting for its first auction',
+    note: 'waiting for the first auction',
     wait: { reason: 'auction' },
   })
   countJob(turn, undefined, view.get('jobs', signed.id))
@@ -112,7 +114,7 @@ function isOpen({ state }: Job): boolean {
 export function onCancelRequested(turn: Turn, event: EventOf<'cancelRequested'>): void {
   const job = turn.view.get('jobs', event.job)
   if (!job) {
-    const detail = `no job ${event.job} at this site`
+    const detail = `job ${event.job} not found at this site`
     return answer(turn, event.request, { kind: 'refused', code: 'not_found', detail })
   }
   if (job.state.kind === 'open') cancelJob(turn, job)
@@ -120,14 +122,14 @@ export function onCancelRequested(turn: Turn, event: EventOf<'cancelRequested'>)
 }
 
 export function cancelJob(turn: Turn, job: Job): void {
-  const note = 'being cancelled: waiting for the hosts to stop'
+  const note = 'cancelling: waiting for the hosts to stop its tasks'
   changeJob(turn, job.id, { state: { kind: 'cancelling' }, note })
-  dropWaiting(turn, turn.view.get('jobs', job.id)!, 'cancelled before it was placed')
+  dropWaiting(turn, turn.view.get('jobs', job.id)!, 'cancelled before placement')
   stopTranches(turn, job)
   turn.toPlace.add(job.id)
 }
 
-/** Deletes the records and results of an ended job. What it cost stays on the ledger. */
+/** Deletes the records and results of a finished job. Its cost remains in the ledger. */
 export function onForget(turn: Turn, id: JobId): void {
   const { view } = turn
   const job = view.get('jobs', id)

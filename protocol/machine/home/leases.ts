@@ -1,5 +1,5 @@
-// Renews the leases of all tranches at a host together, when the host's pulse shows that both sites
-// know the same tranches.
+// Renews the leases of all tranches at a host together, when the host's heartbeat shows that both
+// sites agree on the set of tranches.
 
 import type { SiteName, TrancheId } from '../../base/ids.ts'
 import type { View } from '../../base/tables.ts'
@@ -10,14 +10,14 @@ import type { CoreTables } from '../model/tables.ts'
 import { change, send, setTimer, type Turn } from '../model/turn.ts'
 import { standsStill } from './stall-timeout.ts'
 
-/** When the lease of a tranche ends; 0 when it has none. */
+/** Returns when the lease of a tranche expires, or 0 if it has no lease. */
 export function leaseUntil(view: View<CoreTables>, { id, host, state }: HomeTranche): number {
   if (state.kind !== 'live') return 0
   const together = view.get('liveTranches', id) === undefined ? 0 : view.get('pulsesHeard', host)
   return Math.max(state.leaseUntilEpochMs, together ?? 0)
 }
 
-/** [PULSE-1] [PULSE-2] The leases count from now. If the two sites differ, none is renewed. */
+/** [PULSE-1] [PULSE-2] Renews all leases from now, or none if the two sites disagree. */
 export function onHeartbeat(turn: Turn, from: SiteName, { at, leased }: MessageOf<'pulse'>): void {
   const { leaseSeconds } = turn.self.market
   const ours = leasedAt(turn, from)
@@ -43,7 +43,7 @@ function leasedAt(turn: Turn, host: SiteName): Leased[] {
   return all
 }
 
-/** [PULSE-3] The lease stands as it was promised. From now on only reports renew it. */
+/** [PULSE-3] Preserves the lease already promised. From now on, only reports renew it. */
 function excludeFromHeartbeats(turn: Turn, tranche: HomeTranche): void {
   const leaseUntilEpochMs = leaseUntil(turn.view, tranche)
   change(turn, 'homeTranches', tranche.id, { state: { kind: 'live', leaseUntilEpochMs } })
@@ -51,7 +51,7 @@ function excludeFromHeartbeats(turn: Turn, tranche: HomeTranche): void {
   setTimer(turn, `lease/${tranche.id}`, leaseUntilEpochMs)
 }
 
-/** From now on the host's pulses renew the lease of this tranche. */
+/** Lets the host's heartbeats renew the lease of this tranche from now on. */
 export function renewWithHeartbeats(turn: Turn, id: TrancheId, host: SiteName): void {
   if (turn.view.get('liveTranches', id) === undefined) turn.view.put('liveTranches', id, host)
 }

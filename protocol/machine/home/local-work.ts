@@ -1,5 +1,5 @@
-// Ends tranches at home. The site owes itself nothing, so what its own people pay for them stands
-// in the books of usage alone, and in no statement [ALLOW-4].
+// Settles tranches that ran at the home. A site cannot owe itself, so charges to local users appear
+// only in the usage records and never in a statement [ALLOW-4].
 
 import { zeroMicrocredits } from '../../base/units.ts'
 import { price } from '../../rules/ledger/tariff.ts'
@@ -8,7 +8,7 @@ import type { HomeTranche } from '../model/home-records.ts'
 import type { Turn } from '../model/turn.ts'
 import { freeReservation } from './tranches.ts'
 
-/** A home that is its own host claims nothing: its people pay for the tasks that have ended. */
+/** Charges local users for the finished tasks. A home that is its own host issues no claim. */
 export function endOwnTranche(turn: Turn, tranche: HomeTranche): void {
   const own = turn.view.get('homeContracts', tranche.contract)?.ownPrice
   const worth = own ? price(own.rates, own.factorPermille, tranche.reported) : zeroMicrocredits

@@ -1,5 +1,5 @@
-// Finds out whether any known site could run a job if it were idle and reachable, and if none
-// could, what the owner has to change. The job waits either way, because a site may join or grow.
+// Determines whether any known site could run a job if it were idle and reachable, and otherwise
+// what the owner must change. The job stays pending either way, because a site may join or grow.
 
 import { clip } from '../../base/clip.ts'
 import { formatCredits } from '../../base/units.ts'
@@ -25,7 +25,7 @@ import { documentOf, grantFor } from './records.ts'
 import { candidateOf } from './shortlist.ts'
 import { allowanceObstacle, wholeAllowance } from './users/allowances.ts'
 
-/** Why one site cannot run the job. Of two with the same reason, the larger `merit` is nearer. */
+/** Why one site cannot run the job. For equal reasons, the higher `merit` is the closer match. */
 interface Miss {
   readonly reason: ObstacleReason
   readonly merit: bigint
@@ -34,7 +34,7 @@ interface Miss {
   explain(site: string, alike: readonly Miss[]): Obstacle
 }
 
-/** The later its reason is in this list, the nearer a site comes to running the job. */
+/** The later a site's reason appears in this list, the closer the site is to running the job. */
 const nearness: readonly ObstacleReason[] = [
   'account',
   'ability',
@@ -54,7 +54,9 @@ const nearness: readonly ObstacleReason[] = [
 /** Attributes that change with a site's load: a requirement on them may be met later. */
 const volatile = /\b(\w+_free|tasks_queued|tasks_running|factor_permille|price_\w+|reputation\w*)\b/
 
-/** [JOB-16] Undefined: a site could run the job, or nothing is known of the sites it allows. */
+/**
+ * [JOB-16] Returns undefined if a site could run the job, or if no allowed site has a known offer.
+ */
 export function obstacleOf(turn: Turn, job: Job): Obstacle | undefined {
   const { view, self, now } = turn
   const document = documentOf(turn, job.id)
@@ -70,10 +72,11 @@ export function obstacleOf(turn: Turn, job: Job): Obstacle | undefined {
   const misses: Miss[] = []
   const unknown: string[] = []
   for (const site of allowed) {
-    const kept = view.get('offers', site)
-    if (!kept || kept.expiresEpochMs <= now || kept.offer.cores_total === 0) unknown.push(site)
-    else if (!isFrozen(view, kept.offer.site)) {
-      const candidate = candidateOf(turn, document, kept)
+    const cached = view.get('offers', site)
+    if (!cached || cached.expiresEpochMs <= now || cached.offer.cores_total === 0)
+      unknown.push(site)
+    else if (!isFrozen(view, cached.offer.site)) {
+      const candidate = candidateOf(turn, document, cached)
       const miss =
         unsuitable(document, requirement, candidate) ??
         tooSmall(document, candidate) ??
@@ -102,26 +105,27 @@ export function obstacleOf(turn: Turn, job: Job): Obstacle | undefined {
 }
 
 /**
- * [ALLOW-10] Why no period's allowance will ever cover a task. Undefined also while a site's offer
- * is unknown, or its price may fall far enough with its load or at another hour.
+ * [ALLOW-10] Returns why the allowance can never cover a task in any period. Returns undefined
+ * while a site's offer is unknown, or if its price may drop enough with load or time of day.
  */
 export function overAllowance(turn: Turn, document: WishedJob): string | undefined {
   const { view, self, now } = turn
-  const most = wholeAllowance(turn, document)
-  if (most === undefined) return undefined
+  const allowance = wholeAllowance(turn, document)
+  if (allowance === undefined) return undefined
   const requirement = volatile.test(document.requirements)
     ? undefined
     : compiled(document.requirements)
   let least: bigint | undefined
   for (const site of new Set([self.site, ...[...view.entries('members')].map(([one]) => one)])) {
     if (!isAllowed(turn, document, site)) continue
-    const kept = view.get('offers', site)
-    if (!kept || kept.expiresEpochMs <= now || kept.offer.cores_total === 0) return undefined
-    const idle = { ...kept.offer, cores_free: kept.offer.cores_total }
+    const cached = view.get('offers', site)
+    if (!cached || cached.expiresEpochMs <= now || cached.offer.cores_total === 0) return undefined
+    const idle = { ...cached.offer, cores_free: cached.offer.cores_total }
     const offer = { ...idle, factor_permille: Math.min(idle.factor_permille, 1_000) }
-    const candidate = candidateOf(turn, document, { ...kept, offer })
+    const candidate = candidateOf(turn, document, { ...cached, offer })
     if (unsuitable(document, requirement, candidate) ?? tooSmall(document, candidate)) continue
-    if (candidate.taskCap <= most || pricesOf(offer).rows.some((row) => row.hours)) return undefined
+    if (candidate.taskCap <= allowance || pricesOf(offer).rows.some((row) => row.hours))
+      return undefined
     if (least === undefined || candidate.taskCap < least) least = candidate.taskCap
   }
   const obstacle = least === undefined ? undefined : allowanceObstacle(turn, document, least)
@@ -151,7 +155,7 @@ function isMet(requirement: Requirement | undefined, { attributes }: Candidate):
   return met === undefined || (met.ok && met.value)
 }
 
-/** What a smaller request would not fix. */
+/** Checks for mismatches that a smaller request would not fix. */
 function unsuitable(
   document: WishedJob,
   requirement: Requirement | undefined,
@@ -189,7 +193,7 @@ function unsuitable(
       })`,
       advice:
         missing === 'seen_at'
-          ? 'use gridnode submit, or ask for bubblewrap at the site'
+          ? 'use gridnode submit, or ask the site to install bubblewrap'
           : 'remove that request',
     }))
   }
@@ -200,8 +204,8 @@ function unsuitable(
   }
   return miss('requirements', (sites) => ({
     reason: 'requirements',
-    detail: `requires what no ${sites} has: ${document.requirements}`,
-    advice: 'change the requirement; gridnode offers SITE shows what a site has',
+    detail: `has a requirement that no ${sites} meets: ${document.requirements}`,
+    advice: "change the requirement; gridnode offers SITE lists a site's attributes",
   }))
 }
 
@@ -222,7 +226,7 @@ function modelObstacle(model: string, site: string, alike: readonly Miss[]): Obs
 
 function tooSmall(document: WishedJob, candidate: Candidate): Miss | undefined {
   const { offer } = candidate
-  // A site that accepts no work now publishes no task limits. Its totals bound them.
+  // A site that currently accepts no work publishes no task limits, so use its totals.
   const site = {
     ...offerHoldings(offer),
     coresPerTaskMax: offer.cores_per_task_max || offer.cores_total,
@@ -245,8 +249,8 @@ function tooSmall(document: WishedJob, candidate: Candidate): Miss | undefined {
       candidate,
       explain: (sites) => ({
         reason,
-        detail: `needs more licences than any ${sites} has (${offer.site}: ${detail})`,
-        advice: 'request fewer licences',
+        detail: `needs more licenses than any ${sites} has (${offer.site}: ${detail})`,
+        advice: 'request fewer licenses',
       }),
     }
   }
@@ -301,7 +305,9 @@ function unaffordable(turn: Turn, job: Job, candidate: Candidate): Miss | undefi
   })
 }
 
-/** The most that the job could pay a host. Undefined: there is no limit, or it is not known yet. */
+/**
+ * Returns the maximum that the job could pay a host, or undefined if unlimited or not yet known.
+ */
 function payableAt(
   turn: Turn,
   document: WishedJob,

@@ -1,6 +1,5 @@
-// Places the waiting tasks of jobs. At the end of each step, every job that was marked in
-// `turn.toPlace` is looked at once: its tasks go to open slots, its next round is planned, or it
-// ends.
+// Places the pending tasks of jobs. At the end of each step, every job marked in `turn.toPlace` is
+// processed once: its tasks are assigned to free slots, its next round is scheduled, or it ends.
 
 import { clip } from '../../base/clip.ts'
 import type { JobId, SiteName } from '../../base/ids.ts'
@@ -27,7 +26,7 @@ import { goesBeforeSlow } from './users/allowances.ts'
 import { firstOf, goesFirst, hasWaiting, queueRoom } from './users/queues.ts'
 import { updateWaiting, wakeChildren } from './waiting.ts'
 
-/** Does all that for the jobs that were marked. */
+/** Processes the jobs marked in `turn.toPlace`. */
 export function placeMarked(turn: Turn): void {
   for (const id of turn.toPlace) {
     updateWaiting(turn, id)
@@ -37,11 +36,11 @@ export function placeMarked(turn: Turn): void {
     wakeChildren(turn, id)
   }
   turn.toPlace.clear()
-  // Room that one job leaves goes to the best job that waits.
+  // Queue slots freed by one job go to the pending job with the highest priority.
   if (turn.freedQueues.size > 0) roundsSoon(turn)
 }
 
-/** [AWARD-5] A task goes where a slot is open first, unless it would end sooner elsewhere. */
+/** [AWARD-5] Assigns each task to the first free slot, unless it would finish sooner elsewhere. */
 function refill(turn: Turn, id: JobId): void {
   const job = turn.view.get('jobs', id)
   if (job?.state.kind !== 'open' || rangesSize(job.waiting) === 0) return
@@ -49,28 +48,28 @@ function refill(turn: Turn, id: JobId): void {
   const contracts = openContracts(turn, job)
   const slotsOf = (contract: HomeContract): number => contract.slots + contract.queueSlots
   const all = contracts.reduce((sum, contract) => sum + slotsOf(contract), 0)
-  const brief = isBrief(turn, job)
-  const room = (contract: HomeContract, waiting: number): number =>
+  const isShort = isBrief(turn, job)
+  const capacity = (contract: HomeContract, waiting: number): number =>
     tasksToCommit({
       waiting,
       outstanding: contract.outstanding,
       room: contract,
       slotsElsewhere: all - slotsOf(contract),
-      brief,
-      // Tasks that follow brief ones may take long, and could have run elsewhere.
+      brief: isShort,
+      // Tasks that follow short ones may run long, and could have run elsewhere.
       perPlace: tasksPerPlace(contract.ran, contracts.length > 1 ? 3 : limits.tasksPerPlace),
     })
   // The common case: most reports free no slot.
-  if (contracts.every((contract) => room(contract, rangesSize(job.waiting)) === 0)) return
+  if (contracts.every((contract) => capacity(contract, rangesSize(job.waiting)) === 0)) return
   for (const { contract, share } of sharedOut(turn, job, contracts)) {
     const now = turn.view.get('jobs', id)!
-    const wanted = room(contract, rangesSize(now.waiting))
+    const wanted = capacity(contract, rangesSize(now.waiting))
     const count = Math.min(wanted, atOnceLeft(turn, now), share, leftInPlan(turn, now, contract))
     if (count > 0) commitTasks(turn, contract.id, count)
   }
 }
 
-/** Closes contracts that are not needed, plans the next round, or ends the job. */
+/** Closes unneeded contracts, schedules the next round, or ends the job. */
 function afterCommit(turn: Turn, id: JobId): void {
   const job = turn.view.get('jobs', id)
   if (!job || job.state.kind === 'ended') return
@@ -85,7 +84,9 @@ function afterCommit(turn: Turn, id: JobId): void {
   endIfOver(turn, id)
 }
 
-/** [JOB-7] Pauses grow between rounds that place nothing. At most one round is planned. */
+/**
+ * [JOB-7] Schedules at most one round, with exponential backoff after rounds that place nothing.
+ */
 function planRound(turn: Turn, job: Job): void {
   const { roundRetryMsMin, roundRetryMsMax } = turn.self.market
   const growth = 2 ** Math.min(16, Math.max(0, job.idleRounds - 1))
@@ -95,13 +96,13 @@ function planRound(turn: Turn, job: Job): void {
   if (planned === undefined || planned > at) setTimer(turn, `round/${job.id}`, at)
 }
 
-/** A site has room or came back: jobs that wait are tried again soon, a few at a time. */
+/** Retries a batch of pending jobs soon, after a site has gained capacity or reconnected. */
 export function roundsSoon(turn: Turn): void {
   const soon = turn.now + Math.min(200, turn.self.market.roundRetryMsMin)
-  firstOf(turn, turn.view.those('jobs', hasWaiting), 16).forEach((job, place) => {
+  firstOf(turn, turn.view.those('jobs', hasWaiting), 16).forEach((job, position) => {
     const planned = turn.view.get('timers', `round/${job.id}`)
-    // One after the other: the second must not ask for what the first takes.
-    const at = soon + place
+    // Stagger the rounds, so that two jobs do not compete for the same slots.
+    const at = soon + position
     if (planned !== undefined && planned > at) setTimer(turn, `round/${job.id}`, at)
   })
 }
@@ -110,48 +111,50 @@ export function onRoundDue(turn: Turn, id: JobId): void {
   const job = turn.view.get('jobs', id)
   if (job?.state.kind !== 'open' || rangesSize(job.waiting) === 0) return
   if (runningAuction(turn, job) || waitsForQueue(turn, job)) return
-  const patience = documentOf(turn, id).start_within_seconds * 1000
-  // Results that are still on their way count as progress, too.
+  const timeoutMs = documentOf(turn, id).start_within_seconds * 1000
+  // Results that are still in transit also count as progress.
   const over = job.done + job.failed + job.cancelled
   const stuck = over + rangesSize(job.waiting) === job.total
-  // [ALLOW-5] To wait for money uses up no patience.
-  const isPatient =
-    turn.now - job.lastProgressEpochMs < patience || whyUnpaid(turn, job) !== undefined
-  if (stuck && !isPatient) {
+  // [ALLOW-5] Waiting for the allowance does not count toward the placement timeout.
+  const mayWait =
+    turn.now - job.lastProgressEpochMs < timeoutMs || whyUnpaid(turn, job) !== undefined
+  if (stuck && !mayWait) {
     return expire(
       turn,
       job,
-      `nothing could be placed for ${patience / 1_000} s; ` + `the last round: ${job.note}`,
+      `no task could be placed for ${timeoutMs / 1_000} s; last round: ${job.note}`,
     )
   }
   if (openContracts(turn, job).length > 0) {
-    // Credit or slots may have come free since an open contract was last looked at.
+    // Credit or slots may have become available since the open contracts were last checked.
     refill(turn, id)
     const now = turn.view.get('jobs', id)
     if (now?.state.kind !== 'open' || rangesSize(now.waiting) === 0) return
   }
-  // The job's own limit allows no more now. The end of a task leads here again.
+  // The job has reached its limit of concurrent tasks. This runs again when a task finishes.
   if (rangesSize(job.waiting) < job.total && atOnceLeft(turn, job) === 0) return
   openAuction(turn, id)
 }
 
 /**
- * [QUEUE-5] Whether the job waits because its queue has no room, or because a better job goes
- * first. That wait does not count against the job's patience.
+ * [QUEUE-5] Returns whether the job must wait for a queue limit or a higher-priority job. Such a
+ * wait does not count toward the placement timeout.
  */
 export function waitsForQueue(turn: Turn, job: Job): boolean {
-  const room = queueRoom(turn, job)
+  const capacity = queueRoom(turn, job)
   const before =
-    room.tasks > 0 ? goesBeforeSlow(turn, job, (other) => atOnceLeft(turn, other) > 0) : undefined
-  const first = before ?? (room.tasks > 0 ? goesFirst(turn, job) : undefined)
-  if (room.tasks > 0 && !first) return false
+    capacity.tasks > 0
+      ? goesBeforeSlow(turn, job, (other) => atOnceLeft(turn, other) > 0)
+      : undefined
+  const first = before ?? (capacity.tasks > 0 ? goesFirst(turn, job) : undefined)
+  if (capacity.tasks > 0 && !first) return false
   const { roundRetryMsMin, roundRetryMsMax } = turn.self.market
   const note = before
-    ? `job ${before.id} goes first: the allowance of this one is spent`
+    ? `job ${before.id} has priority: this job's allowance is exhausted`
     : first
-      ? `job ${first.id} of the same queue goes first`
-      : room.why
-  const wait = first ? ({ reason: 'priority', jobs: [first.id] } as const) : room.wait
+      ? `job ${first.id} in the same queue has higher priority`
+      : capacity.why
+  const wait = first ? ({ reason: 'priority', jobs: [first.id] } as const) : capacity.wait
   changeJob(turn, job.id, {
     lastProgressEpochMs: turn.now,
     ...(wait && { wait }),
@@ -203,24 +206,24 @@ function end(turn: Turn, job: Job, how: 'done' | 'failed' | 'cancelled' | 'expir
 }
 
 function summaryOf(turn: Turn, job: Job): string {
-  const { missed, words = '' } = turn.view.get('jobOrders', job.id) ?? {}
+  const { missed, words: reason = '' } = turn.view.get('jobOrders', job.id) ?? {}
   const late = missed?.tasks ?? 0
   if (missed && late === job.total) return missed.words
   const tasks = job.total === 1 ? 'task' : 'tasks'
   const parts = [`${job.done} of ${job.total} ${tasks} done`]
   if (job.failed > 0) parts.push(`${job.failed} failed`)
   const cancelled = job.cancelled - late
-  if (cancelled > 0) parts.push(`${cancelled} cancelled${words === '' ? '' : `: ${words}`}`)
+  if (cancelled > 0) parts.push(`${cancelled} cancelled${reason === '' ? '' : `: ${reason}`}`)
   if (missed && late > 0) parts.push(`${late} ${missed.words}`)
   return clip(parts.join(', '), 500)
 }
 
-/** When the records and results of a job that ends now are deleted, by the config. */
+/** Returns when the records and results of a job that ends now are purged, as configured. */
 export function forgetAt({ now, self }: Turn): number {
   return now + self.keepResultsSeconds * 1000
 }
 
-/** A host is reachable again: jobs with contracts there get tasks placed. */
+/** Resumes placement for jobs with contracts at a host that is reachable again. */
 export function onHostUp(turn: Turn, host: SiteName): void {
   for (const [, contract] of turn.view.entries('homeContracts')) {
     if (contract.host === host && contract.open) turn.toPlace.add(contract.job)

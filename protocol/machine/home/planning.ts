@@ -1,4 +1,4 @@
-// Gathers what a plan for a job is made of: the bids of a round, and what the plan has to keep.
+// Collects the inputs for planning a job: the bids of a round and the constraints on the plan.
 
 import { limits } from '../../base/limits.ts'
 import type { Microcredits } from '../../base/units.ts'
@@ -24,7 +24,7 @@ export function planConstraint(
     document.whole || Infinity,
     deadlineMs > 0 ? Math.max(0, Math.floor(leftMs / 1_000)) : Infinity,
   )
-  // An allocation pays at all sites together.
+  // An allocation is shared by all sites.
   const grant = grantFor(turn, document)
   const free = grant ? freeOf(grant) : budget
   return {
@@ -52,14 +52,14 @@ function planBid(turn: Turn, document: WishedJob, entry: BidEntry): PlanBid {
     own || taskCap === 0n
       ? BigInt(limits.tasksPerJob)
       : payableFor(turn, document, bid.host) / taskCap
-  const most = BigInt(limits.tasksPerJob)
+  const limit = BigInt(limits.tasksPerJob)
   const until = own ? undefined : offer?.guests?.until_ms
   return {
     bid,
     taskCap,
     completionSeconds,
     rank: offer ? rankOf(turn, document, offer) : 0n,
-    affordable: Number(payable < most ? payable : most),
+    affordable: Number(payable < limit ? payable : limit),
     untilSeconds: until && Math.floor((until - guestMarginMs - turn.now) / 1_000),
   }
 }

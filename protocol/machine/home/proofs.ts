@@ -1,6 +1,6 @@
-// Proves holds on allocations to their hosts. An allocation is issued by a third site, so the host
-// needs proof that it covers the hold: the hold in a head of the home's log that a quorum of
-// witnesses has cosigned. Jobs on the home's own credit need none of this.
+// Proves credit holds on allocations to their hosts. An allocation is issued by a third site, so
+// the host requires proof that it covers the hold: the hold's inclusion in a head of the home's log
+// that a quorum of witnesses has cosigned. Jobs paid from the home's own credit need no proof.
 
 import { withSignatureLines } from '../../base/cosignature.ts'
 import { trancheIdOf, type Sid, type SiteName } from '../../base/ids.ts'
@@ -15,7 +15,7 @@ import { changeJob } from './records.ts'
 
 const proveAgainMs = 3_000
 
-/** [GRANT-1] The hold is in our log: the host now needs a proof of it. */
+/** [GRANT-1] Records that the host needs a proof for a newly logged hold. */
 export function oweProof(turn: Turn, hold: { readonly sid: Sid; readonly host: SiteName }): void {
   const index = turn.view.get('ledgerHolds', hold.sid)?.index
   if (index === undefined) return
@@ -24,8 +24,8 @@ export function oweProof(turn: Turn, hold: { readonly sid: Sid; readonly host: S
 }
 
 /**
- * Asks again until the host has answered or the award is over. Work that went elsewhere needs no
- * proof, and a host that is gone for good never answers. One that comes back declines without it.
+ * Retries until the host responds or the award ends. Work that was placed elsewhere needs no proof,
+ * and a host that has left never responds. A host that returns declines the unproven hold.
  */
 export function onProofDue(turn: Turn, hold: Sid): void {
   const { view } = turn
@@ -34,12 +34,12 @@ export function onProofDue(turn: Turn, hold: Sid): void {
     view.get('ledgerHolds', hold)?.state === 'asked' &&
     view.get('homeTranches', trancheIdOf(hold))?.state.kind === 'awarded'
   if (!waits) return view.remove('proofsOwed', hold)
-  tellWaiting(turn, hold)
+  noteWitnessWait(turn, hold)
   return seekProof(turn, hold)
 }
 
-/** The owner reads in `status` and `why` which witnesses the job waits for. */
-function tellWaiting(turn: Turn, hold: Sid): void {
+/** Updates the job note, so that `status` and `why` show which witnesses the job is waiting for. */
+function noteWitnessWait(turn: Turn, hold: Sid): void {
   const { view, self } = turn
   const { job = '' } = view.get('homeTranches', trancheIdOf(hold)) ?? {}
   const policy = policyOf(view)
@@ -50,47 +50,49 @@ function tellWaiting(turn: Turn, hold: Sid): void {
       size > index ? linesFor(turn, size).length : 0,
     ),
   )
-  const away = policy.witnesses.filter((site) => site !== self.site && !view.get('links', site))
+  const unreachable = policy.witnesses.filter(
+    (site) => site !== self.site && !view.get('links', site),
+  )
   const note =
-    `waits for witnesses: ${signed} of ${cosignaturesNeeded(policy, self.site)} have ` +
-    `signed${away.length === 0 ? '' : `; away: ${away.join(', ')}`}`
+    `waiting for witnesses: ${signed} of ${cosignaturesNeeded(policy, self.site)} have ` +
+    `signed${unreachable.length === 0 ? '' : `; unreachable: ${unreachable.join(', ')}`}`
   if (job === '' || view.get('jobs', job)?.note === note) return
   changeJob(turn, job, { note, wait: { reason: 'witnesses' } })
 }
 
-/** Asks the policy's witnesses to cosign the newest head. */
+/** Requests cosignatures for the latest head from the policy's witnesses. */
 function seekProof(turn: Turn, hold: Sid): void {
   const { view, now } = turn
   setTimer(turn, `proof/${hold}`, now + proveAgainMs)
-  // [DELIVER-8] No head is shown yet.
+  // [DELIVER-8] No head may be published until public statements are allowed.
   if (prove(turn, hold) || whyNoPublicStatements(turn)) return
   const witnesses = policyOf(view).witnesses.filter((site) => reach(turn, site))
-  const asked = turn.effects.some(({ kind }) => kind === 'showHeads')
-  if (asked || witnesses.length === 0) return
+  const isRequested = turn.effects.some(({ kind }) => kind === 'showHeads')
+  if (isRequested || witnesses.length === 0) return
   turn.effects.push({
     kind: 'showHeads',
     to: witnesses.map((site) => ({ site, known: newest(view.get('cosigned', site))?.size ?? 0 })),
   })
 }
 
-/** At the end of a step: new cosignatures may complete some proofs. */
+/** Runs at the end of a step, because new cosignatures may complete some proofs. */
 export function proveMarked(turn: Turn): void {
   if (turn.cosigned.size === 0) return
   for (const [hold] of Array.from(turn.view.entries('proofsOwed'))) prove(turn, hold as Sid)
 }
 
-/** Keeps the head that was signed: the cosignatures to come are for it. */
+/** Stores the signed head that the expected cosignatures will refer to. */
 export function onHeadShown(turn: Turn, { size, note }: EventOf<'headShown'>): void {
   turn.view.put('ownHeads', String(size), { size, note })
-  const kept = [...turn.view.entries('ownHeads')].toSorted(([, a], [, b]) => b.size - a.size)
-  for (const [key] of kept.slice(ownHeadsMax)) turn.view.remove('ownHeads', key)
+  const heads = [...turn.view.entries('ownHeads')].toSorted(([, a], [, b]) => b.size - a.size)
+  for (const [key] of heads.slice(ownHeadsMax)) turn.view.remove('ownHeads', key)
 }
 
 const ownHeadsMax = 8
 
 /**
- * True when the proof was sent to the host. Of the heads with enough cosignatures the one with most
- * is shown: hosts of earlier versions want the whole quorum, also of a payer that is a witness.
+ * Returns true if the proof was sent. Uses the head with the most cosignatures, because hosts of
+ * earlier versions require the full quorum even when the payer is a witness.
  */
 function prove(turn: Turn, hold: Sid): boolean {
   const { view, self } = turn
@@ -103,19 +105,19 @@ function prove(turn: Turn, hold: Sid): boolean {
     .map(([, head]) => ({ ...head, lines: linesFor(turn, head.size) }))
     .filter(({ lines }) => lines.length >= needed)
     .toSorted((one, other) => other.lines.length - one.lines.length || other.size - one.size)
-  const whole = best && withSignatureLines(best.note, best.lines)
-  if (!whole?.ok) return false
+  const cosignedNote = best && withSignatureLines(best.note, best.lines)
+  if (!cosignedNote?.ok) return false
   turn.effects.push({
     kind: 'proveHold',
     to: owed.host,
     hold,
     index: owed.index,
-    note: whole.value,
+    note: cosignedNote.value,
   })
   return true
 }
 
-/** The cosignatures of the policy's witnesses under our head of that size. */
+/** Returns the cosignatures of the policy's witnesses for the local head of this size. */
 function linesFor({ view }: Turn, size: number): readonly string[] {
   return policyOf(view).witnesses.flatMap((site) =>
     (view.get('cosigned', site) ?? []).filter((one) => one.size === size).map(({ line }) => line),
@@ -126,7 +128,7 @@ function newest(cosigned: readonly Cosigned[] | undefined): Cosigned | undefined
   return cosigned?.toSorted((a, b) => b.size - a.size)[0]
 }
 
-/** After a start: continues with the holds that are not proven. */
+/** Resumes unproven holds after startup. */
 export function resumeProofs(turn: Turn): void {
   for (const [hold] of Array.from(turn.view.entries('proofsOwed'))) onProofDue(turn, hold as Sid)
 }

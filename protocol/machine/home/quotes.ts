@@ -1,8 +1,8 @@
-// Answers what a job would cost and when it would be done, before anybody submits it: a round of an
-// auction that awards nothing. Sites get a call as for any job, and are told when it is over, so
-// that nothing stays reserved.
+// Quotes the cost and completion time of a job before it is submitted, by running an auction round
+// that awards nothing. Sites receive an ordinary call for bids and are notified when the round
+// closes, so that no slots stay reserved.
 //
-// Invariant: a quote leaves no record, neither here nor at the sites that were asked.
+// Invariant: a quote leaves no persistent record, either here or at the called sites.
 
 import { sha256Hex } from '../../base/crypto.ts'
 import type { SiteName } from '../../base/ids.ts'
@@ -44,23 +44,23 @@ import { withinAllowance } from './users/allowances.ts'
 import { queueRefusal } from './users/queues.ts'
 
 export const quotesOpenMax = 100
-/** So many plans of one quote are kept to be taken. */
+/** Maximum number of plans per quote that are retained for selection. */
 const plansMax = 100
 
-/** [QUOTE-1] Begins the round. */
+/** [QUOTE-1] Opens the round. */
 export function onQuoteRequested(turn: Turn, event: EventOf<'quoteRequested'>): void {
   const { view, self, now } = turn
   const { request, document } = event
   const tasks = rangesSize(parseRanges(document.tasks, { last: limits.taskNumberMax }) ?? [])
-  const wrong = whyNoQuote(turn, document, tasks)
-  if (wrong) return answer(turn, request, { kind: 'refused', ...wrong })
+  const error = whyNoQuote(turn, document, tasks)
+  if (error) return answer(turn, request, { kind: 'refused', ...error })
   const id = sha256Hex('gridnode/v1/quote\n', `${now} ${request}`).slice(0, 16)
   const auctionRequest: AuctionRequest = {
     document,
     tasks,
     inputsBytes: document.inputs_bytes,
     lot: id,
-    // The present price says nothing about a later begin. The plans apply the budget.
+    // Current prices do not apply to a later start. The budget is applied to the plans instead.
     budgetLeft:
       (document.begin_ms ?? 0) > now
         ? microcredits(microcreditsMax)
@@ -68,14 +68,14 @@ export function onQuoteRequested(turn: Turn, event: EventOf<'quoteRequested'>): 
     taken: [],
     avoid: [],
   }
-  const { asked, entries, unnamed } = shortlist(turn, auctionRequest)
-  const call = asked.length === 0 ? '' : callFor(turn, auctionRequest, { id, entries })
+  const { asked: called, entries, unnamed } = shortlist(turn, auctionRequest)
+  const call = called.length === 0 ? '' : callFor(turn, auctionRequest, { id, entries })
   const quote = { id, request, document, tasks, openedEpochMs: now, entries, unnamed, call }
   view.put('quotes', id, quote)
   count(turn, 'quotes_asked')
-  if (asked.length === 0) return closeQuote(turn, id)
+  if (called.length === 0) return closeQuote(turn, id)
   setTimer(turn, `quote/${id}`, now + self.market.windowMs)
-  for (const site of asked) {
+  for (const site of called) {
     if (reach(turn, site)) send(turn, site, { kind: 'announce', note: call })
     else view.put('callsWaiting', site, [...(view.get('callsWaiting', site) ?? []), id])
   }
@@ -87,22 +87,24 @@ function whyNoQuote(
   tasks: number,
 ): { code: string; detail: string } | undefined {
   if ([...turn.view.entries('quotes')].length >= quotesOpenMax) {
-    return { code: 'busy', detail: `${quotesOpenMax} quotes are under way here; try again soon` }
+    return {
+      code: 'busy',
+      detail: `too many quotes in progress (${quotesOpenMax}); try again shortly`,
+    }
   }
   const { allocation } = document
   if (allocation !== undefined && !grantFor(turn, document)) {
-    const detail =
-      `this site has no allocation ${allocation} that runs now; ` + 'see gridnode federation'
+    const detail = `this site has no active allocation ${allocation}; see gridnode federation`
     return { code: 'no_allocation', detail }
   }
   const queue = queueRefusal(turn, document, tasks)
-  // Whoever has as many jobs open as may be can still look at prices.
+  // A user who has reached the job limit can still request quotes.
   return queue && queue.reason !== 'queue_full'
     ? { code: queue.reason, detail: queue.detail }
     : undefined
 }
 
-/** A newly linked site gets the calls that wait for it, and a whole window. */
+/** Sends queued calls to a newly linked site and gives it a full bidding window. */
 export function sendWaitingQuotes(turn: Turn, site: SiteName): void {
   for (const quote of waitingFor(turn, site)) {
     sendBehind(turn, site, { kind: 'announce', note: quote.call })
@@ -110,9 +112,9 @@ export function sendWaitingQuotes(turn: Turn, site: SiteName): void {
   }
 }
 
-/** A site cannot be linked to. */
+/** Marks a site as unreachable in the quotes that are waiting for its link. */
 export function giveUpQuotes(turn: Turn, site: SiteName): void {
-  const detail = 'no connection could be made'
+  const detail = 'connection failed'
   for (const quote of waitingFor(turn, site)) {
     setEntry(turn, quote, site, { kind: 'unfit', reason: 'unreachable', detail })
   }
@@ -125,16 +127,16 @@ function waitingFor({ view }: Turn, site: SiteName): Quote[] {
 export function onQuoteAnswer(
   turn: Turn,
   quote: Quote,
-  said: BidResponse,
+  response: BidResponse,
   message: MessageOf<'answer'>,
 ): void {
-  const { host } = said
+  const { host } = response
   if (quote.entries[host]?.kind !== 'asked') return count(turn, 'answer_unasked')
-  if (said.kind === 'refusal') {
-    const { reason, detail } = said
+  if (response.kind === 'refusal') {
+    const { reason, detail } = response
     return setEntry(turn, quote, host, { kind: 'refused', reason, detail })
   }
-  const entry = bidEntry(turn, quote.document, said, message)
+  const entry = bidEntry(turn, quote.document, response, message)
   return entry ? setEntry(turn, quote, host, entry) : count(turn, 'answer_without_tariff')
 }
 
@@ -145,7 +147,7 @@ function setEntry(turn: Turn, { id }: Quote, site: SiteName, entry: AuctionEntry
   if (Object.values(entries).every(({ kind }) => kind !== 'asked')) closeQuote(turn, id)
 }
 
-/** [QUOTE-1] Ends the round: every bidder is free again, and the caller gets the plans. */
+/** [QUOTE-1] Closes the round, releases all bidders and returns the plans to the caller. */
 export function closeQuote(turn: Turn, id: string): void {
   const { view, self, now } = turn
   const quote = view.get('quotes', id)
@@ -172,12 +174,14 @@ export function closeQuote(turn: Turn, id: string): void {
   answer(turn, quote.request, { kind: 'quoted', ...quotedOf(turn, { ...quote, entries }) })
 }
 
-/** The turn at the job's begin time; undefined if the job may begin now. */
+/** Returns the turn as of the job's begin time, or undefined if the job may start now. */
 function turnAtBegin(turn: Turn, { begin_ms: begin = 0 }: WishedJob): Turn | undefined {
   return begin > turn.now ? { ...turn, now: begin } : undefined
 }
 
-/** The bid at the job's begin time, with the reason if the job's options rule it out. */
+/**
+ * Returns the bid as of the job's begin time, with the reason if the job's constraints exclude it.
+ */
 function quotedBid(turn: Turn, document: WishedJob, entry: BidEntry): BidEntry {
   const times = document.late === 'finish' ? undefined : timesOf(document)
   const atBegin = turnAtBegin(turn, document)
@@ -185,7 +189,7 @@ function quotedBid(turn: Turn, document: WishedJob, entry: BidEntry): BidEntry {
     return { ...entry, ...withinTerms(turn, { document, times }, entry), bid: entry.bid }
   }
   const later = entryAtBegin(atBegin, document, entry, Math.floor((atBegin.now - turn.now) / 1_000))
-  // `entryAtBegin` has compared the prices.
+  // `entryAtBegin` has already checked the price limits.
   const { at_most: _, ...timed } = document
   return { ...later, ...withinTerms(atBegin, { document: timed, times }, later), bid: later.bid }
 }
@@ -204,9 +208,9 @@ function quotedOf(present: Turn, { document, tasks, entries, unnamed }: Quote): 
   )
   const awarded = allot(ranked, Math.min(tasks, atOnce || tasks), constraint.budget)
   const { plans, shown, best } = plansToShow(all, planOfAward(policy, all, awarded))
-  const usual = usualCaps(present, document, able)
-  const kept = plans.slice(0, plansMax).map((plan) => {
-    const cost = usual && costBy(plan, usual)
+  const typical = typicalCaps(present, document, able)
+  const retained = plans.slice(0, plansMax).map((plan) => {
+    const cost = typical && costBy(plan, typical)
     return cost === undefined ? plan : { ...plan, usual: cost }
   })
   const takes = Object.fromEntries(able.map((one) => [one.bid.host, tasksAtMost(one)]))
@@ -219,7 +223,7 @@ function quotedOf(present: Turn, { document, tasks, entries, unnamed }: Quote): 
   return {
     tasks,
     budget: constraint.budget,
-    plans: kept,
+    plans: retained,
     shown,
     all: all.length,
     best,
@@ -239,8 +243,8 @@ function closedQueue({ self, now }: Turn, document: WishedJob): Quoted['queue'] 
   return opensEpochMs > now ? { name: rule.name, opensEpochMs } : undefined
 }
 
-/** What a task costs at each bidder if it runs as long as earlier ones did. */
-function usualCaps(
+/** Returns the cost of a task at each bidder, assuming the runtime of earlier tasks. */
+function typicalCaps(
   turn: Turn,
   document: WishedJob,
   bids: readonly PlanBid[],
@@ -253,15 +257,15 @@ function usualCaps(
       const ran = Math.ceil((seconds * 1_000) / bid.speed_permille)
       const tariff = turn.view.get('ledgerTariffs', bid.tariff)!
       const walltime = Math.min(ran, document.walltime_seconds)
-      const usual = { ...document, walltime_seconds: walltime }
-      if (atBegin) return [bid.host, capAtBegin(atBegin, usual, bid.host) ?? taskCap]
+      const typical = { ...document, walltime_seconds: walltime }
+      if (atBegin) return [bid.host, capAtBegin(atBegin, typical, bid.host) ?? taskCap]
       return [
         bid.host,
         taskCap === 0n
           ? 0n
           : bid.host === turn.self.site
-            ? ownTaskCap(turn, usual)
-            : taskCapOf(usual, tariff, bid.factor_permille),
+            ? ownTaskCap(turn, typical)
+            : taskCapOf(typical, tariff, bid.factor_permille),
       ]
     }),
   )

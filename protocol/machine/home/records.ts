@@ -1,5 +1,5 @@
-// Reads and changes the home's records of jobs, contracts and tasks, for all files of this folder.
-// No placement is decided here.
+// Reads and updates the home's job, contract and task records. Shared by all files in this
+// directory; makes no placement decisions.
 
 import { compareBytes, type JobId, type SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
@@ -31,16 +31,16 @@ import { withinAllowance } from './users/allowances.ts'
 import { noteJobChange } from './users/notices.ts'
 import { countJob, queueRoom } from './users/queues.ts'
 
-/** What this site may still owe a host, with unanswered holds subtracted. */
+/** Returns this site's remaining credit at a host, less the holds that await a response. */
 export function creditLeft(turn: Turn, host: SiteName): Microcredits {
   const { view, self } = turn
-  const asked = account(view, host, self.site).asked
-  // Limit and balance come from the host's statements: their difference may exceed an amount.
-  const left = creditLimit(view, host, self.site) - exposure(view, host, self.site) - asked
+  const pending = account(view, host, self.site).asked
+  // The limit and balance come from the host's statements, so their difference may be out of range.
+  const left = creditLimit(view, host, self.site) - exposure(view, host, self.site) - pending
   return clampMicrocredits(left > 0n ? left : 0n)
 }
 
-/** The allocation that pays for the job at other sites; undefined: the home's own credit does. */
+/** Returns the allocation that pays for the job at other sites, or undefined if credit is used. */
 export function allocationOf(turn: Turn, id: JobId): GrantRecord | undefined {
   return grantFor(turn, documentOf(turn, id))
 }
@@ -48,11 +48,11 @@ export function allocationOf(turn: Turn, id: JobId): GrantRecord | undefined {
 export function grantFor(turn: Turn, document: JobDocument): GrantRecord | undefined {
   const allocation = allocationNamed(turn.self.people, document)
   const grant = allocation === undefined ? undefined : grantNamed(turn, allocation)
-  // A project whose slices all rest has no money, which makes this site request a new slice.
+  // A project whose slices are all suspended has no funds, so this site requests a new slice.
   return grant && document.allocation === undefined ? withoutResting(turn.view, [grant])[0] : grant
 }
 
-/** What the job can still pay at a host: from its allocation, or on our credit there. */
+/** Returns how much the job can still pay at a host, from its allocation or from credit. */
 export function payableAt(turn: Turn, id: JobId, host: SiteName): Microcredits {
   return payableFor(turn, documentOf(turn, id), host)
 }
@@ -65,17 +65,17 @@ export function payableFor(turn: Turn, document: JobDocument, host: SiteName): M
 
 export const nothingReported: ReportedUsage = { ended: emptyRanges, tasks: 0, core_s: 0, gib_s: 0 }
 
-/** The job's document, with all changes that its owner has asked for. */
+/** Returns the job's document with all of its owner's changes applied. */
 export function documentOf(turn: Turn, job: JobId): WishedJob {
   return documentNow(turn.view, job)!
 }
 
-/** The numbers of all its tasks. */
+/** Returns the numbers of all tasks of a job. */
 export function tasksOf({ tasks }: JobDocument): Ranges {
   return parseRanges(tasks, { last: limits.taskNumberMax }) ?? emptyRanges
 }
 
-/** A new `note` also replaces `wait`, the code of the old note. */
+/** Updates a job. A new `note` also replaces `wait`, the reason code of the old note. */
 export function changeJob(turn: Turn, id: JobId, change: Partial<Job>): Job | undefined {
   const job = turn.view.get('jobs', id)
   if (!job) return undefined
@@ -97,25 +97,25 @@ export function budgetLeft(turn: Turn, job: Job): Microcredits {
   return withinAllowance(turn, document, left > 0n ? left : 0n)
 }
 
-/** Contracts of a job that still take tasks, sorted by host. */
+/** Returns the job's contracts that still accept tasks, sorted by host. */
 export function openContracts(turn: Turn, job: Job): HomeContract[] {
   return (
     job.contracts
       .map((id) => turn.view.get('homeContracts', id))
       .filter((contract): contract is HomeContract => contract?.open === true)
-      // The end of the step closes contracts with accused sites.
+      // Contracts with accused sites are closed at the end of the step.
       .filter((contract) => !turn.accused.has(contract.host))
       .sort((a, b) => compareBytes(a.host, b.host))
   )
 }
 
-/** How many more tasks may run at once, by the job's own limit and those of its queue. */
+/** Returns how many more tasks may run concurrently under the limits of the job and its queue. */
 export function atOnceLeft(turn: Turn, job: Job): number {
-  const room = queueRoom(turn, job).tasks
+  const available = queueRoom(turn, job).tasks
   const limit = documentOf(turn, job.id).tasks_at_once
-  if (limit === 0) return room
+  if (limit === 0) return available
   const over = job.done + job.failed + job.cancelled + rangesSize(unplaced(job))
-  return Math.max(0, Math.min(room, limit - (job.total - over)))
+  return Math.max(0, Math.min(available, limit - (job.total - over)))
 }
 
 export function runningAuction(turn: Turn, job: Job): boolean {
@@ -123,12 +123,12 @@ export function runningAuction(turn: Turn, job: Job): boolean {
   return auction !== undefined && auction.closedEpochMs === 0
 }
 
-/** Tasks that no host has. */
+/** Returns the tasks that are not placed at any host. */
 export function unplaced(job: Job): Ranges {
   return addRanges(job.waiting, job.parked)
 }
 
-/** Cancels tasks that no host has: all of them, or those given. */
+/** Cancels the given unplaced tasks, by default all of them. */
 export function dropWaiting(turn: Turn, job: Job, detail: string, tasks = unplaced(job)): void {
   for (const task of rangesValues(tasks)) {
     const known = turn.view.get('homeTasks', taskKey(job.id, task))
@@ -145,8 +145,8 @@ export function dropWaiting(turn: Turn, job: Job, detail: string, tasks = unplac
 }
 
 /**
- * Tasks that no host will finish are placed again, or over: after too many attempts, or when the
- * job is over.
+ * Requeues tasks that their host will not finish. A task fails instead if it has no attempts left,
+ * and is cancelled if its job is no longer open.
  */
 export function placeAgain(
   turn: Turn,
@@ -158,15 +158,15 @@ export function placeAgain(
   const again: [number, number][] = []
   let [failed, cancelled] = [0, 0]
   const job = turn.view.get('jobs', id)
-  const orders = turn.view.get('jobOrders', id)
+  const control = turn.view.get('jobOrders', id)
   if (!job) return
   for (const task of rangesValues(tasks)) {
     const known = turn.view.get('homeTasks', taskKey(id, task))
     if (!known || isOver(known)) continue
-    // [RUN-8] A requeue that the owner asked for is no failed attempt.
-    const isAsked = isTakenBack(orders, task)
-    const attempts = Math.max(0, known.attempts - (isAsked || !isAttempt ? 1 : 0))
-    const isDropped = orders !== undefined && rangesHave(orders.dropped, task)
+    // [RUN-8] A requeue requested by the owner does not count as an attempt.
+    const wasRecalled = isTakenBack(control, task)
+    const attempts = Math.max(0, known.attempts - (wasRecalled || !isAttempt ? 1 : 0))
+    const isDropped = control !== undefined && rangesHave(control.dropped, task)
     const over =
       job.state.kind !== 'open' || isDropped
         ? 'cancelled'
@@ -180,19 +180,22 @@ export function placeAgain(
       over !== 'failed'
         ? { detail }
         : mayNotRunAgain(turn, known)
-          ? { reason: 'not_rerunnable', detail: `it has run, and may not be run again: ${detail}` }
+          ? {
+              reason: 'not_rerunnable',
+              detail: `the task already started and is not rerunnable: ${detail}`,
+            }
           : {
               reason: 'attempts_exhausted',
-              detail: `gave up after ${attempts} attempts: ${detail}`,
+              detail: `failed after ${attempts} attempts: ${detail}`,
             }
     const left = { ...withoutTree(known), attempts }
     turn.view.put('homeTasks', taskKey(id, task), { ...left, state: over, ...why })
   }
-  if (orders && rangesSize(commonRanges(orders.again, tasks)) > 0) {
-    const open = subtractRanges(orders.again, tasks)
+  if (control && rangesSize(commonRanges(control.again, tasks)) > 0) {
+    const open = subtractRanges(control.again, tasks)
     change(turn, 'jobOrders', id, { again: open })
   }
-  const { free, parked } = splitPlaceable(orders, again)
+  const { free, parked } = splitPlaceable(control, again)
   changeJob(turn, id, {
     waiting: addRanges(job.waiting, free),
     parked: addRanges(job.parked, parked),
@@ -201,24 +204,27 @@ export function placeAgain(
   })
 }
 
-/** Whether the home has asked for it: a host may give back what it was to hold [CONTROL-6]. */
-export function isTakenBack(orders: JobOrders | undefined, task: number): boolean {
+/**
+ * Returns whether the home recalled the task. A host may return a task instead of holding it
+ * [CONTROL-6].
+ */
+export function isTakenBack(control: JobOrders | undefined, task: number): boolean {
   return (
-    orders !== undefined &&
-    [orders.again, orders.held, orders.recalled?.tasks ?? []].some((tasks) =>
+    control !== undefined &&
+    [control.again, control.held, control.recalled?.tasks ?? []].some((tasks) =>
       rangesHave(tasks, task),
     )
   )
 }
 
-/** [JOB-10] Whether a task has started whose job must not start tasks twice. */
+/** [JOB-10] Returns whether the task has started and its job is not rerunnable. */
 function mayNotRunAgain(turn: Turn, { job, report }: HomeTask): boolean {
   return documentOf(turn, job).rerun === 0 && (report?.started_ms ?? 0) > 0
 }
 
 /**
- * Removes results that never arrived from a task's record, so that nobody looks for them. The
- * checkpoint of an earlier run takes their place.
+ * Removes results that never arrived from a task's record, so that they are never requested. The
+ * checkpoint of an earlier run, if any, replaces them.
  */
 export function withoutTree(task: HomeTask): HomeTask {
   const { report, checkpoint } = task
@@ -227,7 +233,7 @@ export function withoutTree(task: HomeTask): HomeTask {
   return { ...task, report: { ...known, tree: checkpoint?.tree ?? '' } }
 }
 
-/** [INHERIT-5] Only a job that inherits can be given other inputs than its owner has signed. */
+/** [INHERIT-5] Only a job that inherits files can be given inputs other than the signed ones. */
 export function isCheckpoint(turn: Turn, job: JobId, report: TaskReport): boolean {
   return hasCheckpoint(report) && documentOf(turn, job).inherits === 1
 }
@@ -236,7 +242,7 @@ export function isOver(task: HomeTask): boolean {
   return task.state === 'done' || task.state === 'failed' || task.state === 'cancelled'
 }
 
-/** At the end of a step: no new tasks go to accused sites. Those that run there run on. */
+/** Runs at the end of a step. Accused sites receive no new tasks; running tasks continue. */
 export function closeContractsWithAccused(turn: Turn): void {
   if (turn.accused.size === 0) return
   for (const [, contract] of Array.from(turn.view.entries('homeContracts'))) {

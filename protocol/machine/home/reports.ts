@@ -1,5 +1,5 @@
-// Handles what a host says about a tranche: `held`, `declined`, `void` and reports of tasks. Also
-// handles its silence, when the lease runs out.
+// Handles a host's messages about a tranche: `held`, `declined`, `void` and task reports. Also
+// handles lease expiry when the host stops responding.
 
 import { trancheIdOf, type JobId, type Sid, type SiteName, type TrancheId } from '../../base/ids.ts'
 import { rangesHave, rangesValues, type Ranges } from '../../base/ranges.ts'
@@ -29,7 +29,7 @@ import { movedBy, standsStill } from './stall-timeout.ts'
 import { freeReservation, removeOpenTasks, renew, takeBackTasks } from './tranches.ts'
 import { noteJobStart } from './users/notices.ts'
 
-/** Reasons that have a counter of their own. Any other text of a host counts as `other`. */
+/** Reasons that have their own counter. Any other reason from a host is counted as `other`. */
 const declineReasons: ReadonlySet<string> = new Set([
   'bid_expired',
   'contract_closed',
@@ -44,16 +44,16 @@ const declineReasons: ReadonlySet<string> = new Set([
   'closed',
 ])
 
-/** The host has taken the hold: its lease begins, and our acknowledgement lets it start. */
+/**
+ * Starts the lease once the host accepts the hold. The acknowledgment lets the host start tasks.
+ */
 export function onHeld(turn: Turn, from: SiteName, hold: Sid): void {
   const tranche = turn.view.get('homeTranches', trancheIdOf(hold))
   if (tranche?.host !== from || tranche.state.kind !== 'awarded') return
   startLease(turn, tranche)
 }
 
-/**
- * [TRANCHE-6] An attempt counts from here. A host that declines or never answers has tried nothing.
- */
+/** [TRANCHE-6] An attempt starts here, so a declined or unanswered award is not an attempt. */
 function startLease(turn: Turn, tranche: HomeTranche): void {
   renew(turn, tranche)
   for (const task of rangesValues(tranche.tasks)) {
@@ -63,11 +63,11 @@ function startLease(turn: Turn, tranche: HomeTranche): void {
     change(turn, 'homeTasks', key, { attempts: known.attempts + 1 })
   }
   changeJob(turn, tranche.job, { lastProgressEpochMs: turn.now, idleRounds: 0 })
-  tellLosersWhenHeld(turn, tranche)
+  notifyLosersWhenHeld(turn, tranche)
 }
 
-/** Tells the losers of the auction once every winner has answered. */
-function tellLosersWhenHeld(turn: Turn, { contract: id, job: jobId }: HomeTranche): void {
+/** Notifies the losing bidders once every winner has responded. */
+function notifyLosersWhenHeld(turn: Turn, { contract: id, job: jobId }: HomeTranche): void {
   const job = turn.view.get('jobs', jobId)
   const contract = turn.view.get('homeContracts', id)
   const pending = job?.contracts.some((other) =>
@@ -89,7 +89,7 @@ export function onDeclined(turn: Turn, from: SiteName, hold: Sid, reason: string
   placeElsewhere(turn, tranche, `declined: ${reason}`)
 }
 
-/** The open tasks go elsewhere, first to the next best bid of the same auction. */
+/** Places the open tasks elsewhere, starting with the next best bid of the same auction. */
 function placeElsewhere(turn: Turn, tranche: HomeTranche, reason: string): void {
   takeBackTasks(turn, tranche, tranche.open, `${tranche.host} ${reason}`)
   const job = turn.view.get('jobs', tranche.job)
@@ -99,13 +99,11 @@ function placeElsewhere(turn: Turn, tranche: HomeTranche, reason: string): void 
     closeContract(turn, contract)
     awardNext(turn, contract, reason)
   }
-  tellLosersWhenHeld(turn, tranche)
+  notifyLosersWhenHeld(turn, tranche)
   turn.toPlace.add(tranche.job)
 }
 
-/**
- * [TRANCHE-2] The lease ran out, or the award was not answered: the open tasks are placed again.
- */
+/** [TRANCHE-2] Requeues the open tasks when the lease expires or the award times out. */
 export function onLeaseEnd(turn: Turn, id: TrancheId): void {
   const tranche = turn.view.get('homeTranches', id)
   if (!tranche) return
@@ -115,38 +113,41 @@ export function onLeaseEnd(turn: Turn, id: TrancheId): void {
   if (until > turn.now) return setTimer(turn, `lease/${id}`, until)
   count(turn, kind === 'awarded' ? 'awards_unanswered' : 'leases_lapsed')
   change(turn, 'homeTranches', id, { state: { kind: 'lapsed' } })
-  placeUntakenAgain(turn, tranche)
-  const why = kind === 'awarded' ? 'did not answer the award' : 'was not heard within its lease'
+  requeueUnfetched(turn, tranche)
+  const why =
+    kind === 'awarded' ? 'did not respond to the award' : 'did not report before its lease expired'
   placeElsewhere(turn, turn.view.get('homeTranches', id)!, why)
   turn.toAck.add(id)
   if (tranche.hold === '') endOwnTranche(turn, tranche)
-  // A claim that was made in time may have waited only for results.
+  // A claim that arrived in time may have been waiting only for results.
   else acceptIfDue(turn, id)
 }
 
-/** An operator has given up a host: its tasks go elsewhere, or are over. */
+/**
+ * Requeues or ends the tasks at a host that an operator has abandoned. Returns the tranche count.
+ */
 export function giveUpHost(turn: Turn, host: SiteName): number {
-  let given = 0
+  let abandoned = 0
   for (const [id, tranche] of Array.from(turn.view.entries('homeTranches'))) {
     if (tranche.host !== host || tranche.state.kind === 'settled') continue
-    given++
+    abandoned++
     change(turn, 'homeTranches', id, { state: { kind: 'lapsed' } })
-    placeUntakenAgain(turn, tranche)
-    placeElsewhere(turn, turn.view.get('homeTranches', id)!, 'was given up')
+    requeueUnfetched(turn, tranche)
+    placeElsewhere(turn, turn.view.get('homeTranches', id)!, 'was abandoned by an administrator')
     const hold = tranche.hold === '' ? undefined : turn.view.get('ledgerHolds', tranche.hold)
     freeReservation(turn, turn.view.get('homeTranches', id)!, 'closed', hold?.accepted ?? 0n)
   }
-  return given
+  return abandoned
 }
 
-/** Tasks that have ended at the host, but whose results never arrived, are placed again. */
-function placeUntakenAgain(turn: Turn, tranche: HomeTranche): void {
-  const untaken: [number, number][] = []
+/** Requeues tasks that finished at the host but whose results never arrived. */
+function requeueUnfetched(turn: Turn, tranche: HomeTranche): void {
+  const unfetched: [number, number][] = []
   for (const task of rangesValues(tranche.tasks)) {
     const known = turn.view.get('homeTasks', taskKey(tranche.job, task))
-    if (known?.tranche === tranche.id && known.state === 'returning') untaken.push([task, task])
+    if (known?.tranche === tranche.id && known.state === 'returning') unfetched.push([task, task])
   }
-  placeAgain(turn, tranche.job, untaken, `the results did not arrive from ${tranche.host}`)
+  placeAgain(turn, tranche.job, unfetched, `the results did not arrive from ${tranche.host}`)
 }
 
 export function onVoid(turn: Turn, from: SiteName, hold: Sid, reason: string): void {
@@ -154,12 +155,13 @@ export function onVoid(turn: Turn, from: SiteName, hold: Sid, reason: string): v
   if (tranche?.host !== from || tranche.state.kind === 'settled') return
   freeReservation(turn, tranche, 'void', zeroMicrocredits)
   const left = turn.view.get('homeTranches', tranche.id)?.open ?? []
-  if (reason === nothingRan) takeBackTasks(turn, tranche, left, `${from} gave it back: ${reason}`)
+  if (reason === nothingRan)
+    takeBackTasks(turn, tranche, left, `${from} returned the task: ${reason}`)
   else {
     removeOpenTasks(turn, tranche.id, left)
     placeRefused(turn, tranche, left, reason)
   }
-  placeUntakenAgain(turn, tranche)
+  requeueUnfetched(turn, tranche)
   turn.toPlace.add(tranche.job)
 }
 
@@ -178,7 +180,7 @@ function onReport(turn: Turn, from: SiteName, report: Report): void {
     noteUsage(turn, tranche.id, report)
     return acceptIfDue(turn, tranche.id)
   }
-  // Another site has taken the award only when its `held` is in our log.
+  // A remote host has accepted the award only once its `held` statement is in the local log.
   const early = tranche.state.kind === 'awarded' && tranche.hold !== ''
   const movedEpochMs = movedBy(turn, tranche, report)
   const unanswered = early || standsStill(turn, { ...tranche, movedEpochMs })
@@ -196,7 +198,7 @@ function onReport(turn: Turn, from: SiteName, report: Report): void {
   turn.toPlace.add(tranche.job)
 }
 
-/** We pay nothing for a tranche that we do not know (any more), so the host may stop. */
+/** Tells the host to stop an unknown or purged tranche, for which this site pays nothing. */
 function unknownTranche(turn: Turn, to: SiteName, { tranche, revision }: Report): void {
   const ack: Ack = { tranche, revision, directive: 'lapsed', lease_seconds: 0, taken: '' }
   send(turn, to, { kind: 'acks', acks: [ack] })
@@ -222,7 +224,7 @@ function onTaskReport(
     noteJobStart(turn, tranche.job)
     return changeJobProgress(turn, tranche.job)
   }
-  // A brief task may end before anybody has seen it run.
+  // A short task may finish before it is ever reported as running.
   if (report.started_ms > 0) noteJobStart(turn, tranche.job)
   const one: Ranges = [[report.task, report.task]]
   removeOpenTasks(turn, tranche.id, one)
@@ -230,7 +232,7 @@ function onTaskReport(
   const verdict = verdictOf(report)
   if (verdict.kind === 'again' && !isCheckpoint(turn, tranche.job, report)) {
     change(turn, 'homeTasks', key, { report })
-    // A host that stops work for reasons of its own gets no more tasks under this contract.
+    // A host that stops work on its own initiative receives no more tasks under this contract.
     const contract = turn.view.get('homeContracts', tranche.contract)
     const isOurs = report.how === 'requeued' && wasRequeued(turn, tranche.job, report.task)
     const isTheirs = report.how === 'stopped' || (report.how === 'requeued' && !isOurs)
@@ -248,13 +250,13 @@ function onTaskReport(
   askResult(turn, { ...known, report })
 }
 
-/** A waiting task was held or released, or a running one suspended or resumed. */
+/** Records that a queued task was held or released, or a running task suspended or resumed. */
 function noteHalt(turn: Turn, key: string, task: HomeTask): void {
   turn.view.put('homeTasks', key, task)
   changeJob(turn, task.job, {})
 }
 
-/** Whether the owner asked for the requeue. */
+/** Returns whether the home requested the requeue. */
 function wasRequeued(turn: Turn, job: JobId, task: number): boolean {
   return isTakenBack(turn.view.get('jobOrders', job), task)
 }

@@ -1,6 +1,6 @@
-// Computes a site's reputation for expressions of jobs, from this home's own ledger: accepted
-// claims count for the site, what a ruling took from its claims against it. `gridnode reputation`
-// weighs more than that (books/reputation.ts).
+// Computes a site's reputation for use in job expressions, from this home's own ledger. Accepted
+// claims raise it; amounts that a ruling deducted from claims lower it. `gridnode reputation`
+// considers more factors (protocol/accounting/reputation.ts).
 
 import type { SiteName } from '../../base/ids.ts'
 import type { View } from '../../base/tables.ts'
@@ -21,7 +21,7 @@ type Reader = Pick<Turn, 'now'> & {
 }
 
 /**
- * 0 to 1,000: 500 for an unknown site, 0 for one that is proven to have lied, 1,000 for ourselves.
+ * Returns 0 to 1,000: 500 for an unknown site, 0 for a provably dishonest one, 1,000 for this site.
  */
 export function standingOf(reader: Reader, site: SiteName): number {
   if (site === reader.self.site) return 1_000
@@ -30,10 +30,10 @@ export function standingOf(reader: Reader, site: SiteName): number {
 
 export interface Dealings {
   readonly standing: number
-  /** Tasks of ours that it has run and been paid for. */
+  /** Number of this home's tasks that the site has run and been paid for. */
   readonly tasks: number
   readonly accepted: Microcredits
-  /** What it had claimed beyond that. */
+  /** Amount claimed in excess of `accepted`. */
   readonly refused: Microcredits
 }
 
@@ -43,7 +43,7 @@ export function noDealings({ view }: Pick<Reader, 'view'>, site: SiteName): Deal
   return { standing, tasks: 0, accepted: none, refused: none }
 }
 
-/** What came of all that hosts have done for this home; of `only` one of them, if it is named. */
+/** Summarizes the work that each host has done for this home, or the work of the host `only`. */
 export function dealings(
   { view, self, now }: Reader,
   only?: SiteName,

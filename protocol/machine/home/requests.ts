@@ -1,5 +1,5 @@
-// Carries out requests about a submitted job: hold, release, alter, signal, suspend, resume,
-// requeue, move and cancel. The home alone decides. Hosts that have tasks of the job get orders
+// Executes requests on a submitted job: hold, release, alter, signal, suspend, resume, requeue,
+// move and cancel. Only the home decides. Hosts that have tasks of the job receive control commands
 // (task-control.ts).
 
 import { limits } from '../../base/limits.ts'
@@ -51,63 +51,66 @@ export interface VerbRefusal {
   readonly detail: string
 }
 
-type Answered = Outcome<Done, VerbRefusal>
+type RequestResult = Outcome<Done, VerbRefusal>
 
-interface Asked {
+interface RequestParams {
   readonly job: Job
-  /** The tasks that the request names; without any, all of the job. */
+  /** The tasks named in the request, or all tasks of the job if it names none. */
   readonly tasks: Ranges
   readonly isAll: boolean
   readonly request: JobRequest
 }
 
-/** [ASK-2] The same request again gets the same answer, and does nothing more. */
+/** [ASK-2] A repeated request returns the same response and has no further effect. */
 export function onVerbRequested(turn: Turn, event: EventOf<'verbRequested'>): void {
-  const { request: caller, asked } = event
+  const { request: caller, asked: params } = event
   const { view, now } = turn
   const job = view.get('jobs', event.job)
   const refused = (code: string, detail: string): void =>
     answer(turn, caller, { kind: 'refused', code, detail })
-  if (!job) return refused('not_found', `no job ${event.job} at this site`)
+  if (!job) return refused('not_found', `job ${event.job} not found at this site`)
   const before = view.get('jobOrders', job.id)
-  const known = before?.heard.find(({ nonce }) => nonce === asked.nonce)
+  const known = before?.heard.find(({ nonce }) => nonce === params.nonce)
   if (known) return answer(turn, caller, { kind: 'done', detail: known.detail })
-  const { verb } = asked
-  if (!isVerb(verb)) return refused('malformed', `${verb} changes nothing`)
+  const { verb: action } = params
+  if (!isVerb(action)) return refused('malformed', `${action} is not an action that changes a job`)
   if (job.state.kind !== 'open') {
-    const how = job.state.kind === 'ended' ? `has ended ${job.state.how}` : 'is being cancelled'
-    if (verb === 'cancel') return answer(turn, caller, { kind: 'done', detail: how })
-    return refused('state', `job ${job.id} ${how}: nothing of it can be changed any more`)
+    const how =
+      job.state.kind === 'ended' ? `has already ended (${job.state.how})` : 'is being cancelled'
+    if (action === 'cancel') return answer(turn, caller, { kind: 'done', detail: how })
+    return refused('state', `job ${job.id} ${how} and can no longer be changed`)
   }
   const named =
-    asked.tasks === undefined ? undefined : parseRanges(asked.tasks, { last: limits.taskNumberMax })
+    params.tasks === undefined
+      ? undefined
+      : parseRanges(params.tasks, { last: limits.taskNumberMax })
   const all = tasksOf(documentOf(turn, job.id))
   const tasks = named ? commonRanges(all, named) : all
-  if (asked.tasks !== undefined && (!named || rangesSize(tasks) < rangesSize(named))) {
+  if (params.tasks !== undefined && (!named || rangesSize(tasks) < rangesSize(named))) {
     return refused(
       'not_found',
-      `job ${job.id} has the tasks ${formatRanges(all)}, not all of ` + `${asked.tasks}`,
+      `invalid tasks ${params.tasks}: job ${job.id} has tasks ${formatRanges(all)}`,
     )
   }
-  // From its first request on a job has a record. Before, none of its tasks was parked.
+  // The first request creates the job's control record. Until then, no task was parked.
   if (!before) view.put('jobOrders', job.id, { ...noOrders, ready: all })
-  const done = act(turn, verb, { job, tasks, isAll: named === undefined, request: asked })
+  const done = execute(turn, action, { job, tasks, isAll: named === undefined, request: params })
   if (!done.ok) {
     if (!before) view.remove('jobOrders', job.id)
     return refused(done.refusal.reason, done.refusal.detail)
   }
-  const { detail, told } = done.value
-  const heard = {
-    nonce: asked.nonce,
-    verb,
+  const { detail, told: sent } = done.value
+  const entry = {
+    nonce: params.nonce,
+    verb: action,
     tasks: named ? formatRanges(named) : '',
     epochMs: now,
     detail,
-    told: told.slice(0, toldMax),
+    told: sent.slice(0, toldMax),
     ...(event.operator !== undefined && { operator: event.operator }),
   }
-  const orders = view.get('jobOrders', job.id)!
-  const newest = [...orders.heard, heard].slice(-heardMax)
+  const control = view.get('jobOrders', job.id)!
+  const newest = [...control.heard, entry].slice(-heardMax)
   change(turn, 'jobOrders', job.id, { heard: newest })
   updateWaiting(turn, job.id)
   changeJob(turn, job.id, {})
@@ -115,75 +118,78 @@ export function onVerbRequested(turn: Turn, event: EventOf<'verbRequested'>): vo
   answer(turn, caller, { kind: 'done', detail })
 }
 
-function act(turn: Turn, verb: Verb, asked: Asked): Answered {
-  switch (verb) {
+function execute(turn: Turn, action: Verb, params: RequestParams): RequestResult {
+  switch (action) {
     case 'hold':
-      return hold(turn, asked)
+      return hold(turn, params)
     case 'release':
-      return release(turn, asked)
+      return release(turn, params)
     case 'suspend':
     case 'resume':
-      return running(turn, asked, { verb })
+      return controlRunning(turn, params, { verb: action })
     case 'signal': {
-      const signal = asked.request.signal
-      if (signal === undefined) return no('malformed', 'signal: expected the name of a signal')
-      return running(turn, asked, { verb, signal })
+      const signal = params.request.signal
+      if (signal === undefined) return reject('malformed', 'signal: expected a signal name')
+      return controlRunning(turn, params, { verb: action, signal })
     }
     case 'requeue':
-      return requeue(turn, asked, asked.tasks)
+      return requeue(turn, params, params.tasks)
     case 'move':
-      return move(turn, asked)
+      return move(turn, params)
     case 'cancel':
-      return cancel(turn, asked)
+      return cancel(turn, params)
     case 'alter':
-      return alter(turn, asked.job, asked.request.change ?? {})
+      return alter(turn, params.job, params.request.change ?? {})
   }
 }
 
-function no(reason: VerbRefusal['reason'], detail: string): Answered {
+function reject(reason: VerbRefusal['reason'], detail: string): RequestResult {
   return refuse({ reason, detail })
 }
 
-interface Constraint {
+interface Command {
   readonly verb: HostVerb
   readonly signal?: Order['signal']
 }
 
-/** Orders all hosts that have these tasks in one of these states. */
-function tell(
+/** Sends a control command to every host that has these tasks in one of these states. */
+function sendCommand(
   turn: Turn,
-  { job, tasks }: Pick<Asked, 'job' | 'tasks'>,
+  { job, tasks }: Pick<RequestParams, 'job' | 'tasks'>,
   states: readonly string[],
-  constraint: Constraint,
+  command: Command,
 ): Outcome<readonly Told[], VerbRefusal> {
   const at = tranchesWith(turn, job, tasks, states)
   const full = roomFor(turn, at)
   if (full !== undefined) {
-    const detail = `${full} has not answered what it was asked before; try again later`
+    const detail = `${full} has not acknowledged earlier commands; try again later`
     return refuse({ reason: 'busy', detail })
   }
-  return ok(at.map((one) => order(turn, one.tranche, { ...constraint, tasks: one.tasks })))
+  return ok(at.map((one) => order(turn, one.tranche, { ...command, tasks: one.tasks })))
 }
 
-function toldText(told: readonly Told[]): string {
-  const hosts = [...new Set(told.map(({ host }) => host))].sort((a, b) => (a < b ? -1 : 1))
-  return hosts.length === 0 ? '' : `; told ${hosts.join(', ')}`
+function notifiedText(sent: readonly Told[]): string {
+  const hosts = [...new Set(sent.map(({ host }) => host))].sort((a, b) => (a < b ? -1 : 1))
+  return hosts.length === 0 ? '' : `; notified ${hosts.join(', ')}`
 }
 
-/** [VERB-1] Tasks that run, run on. */
-function hold(turn: Turn, { job, tasks }: Asked): Answered {
-  const told = tell(turn, { job, tasks }, ['queued'], { verb: 'hold' })
-  if (!told.ok) return told
+/** [VERB-1] Holds pending tasks. Running tasks continue. */
+function hold(turn: Turn, { job, tasks }: RequestParams): RequestResult {
+  const sent = sendCommand(turn, { job, tasks }, ['queued'], { verb: 'hold' })
+  if (!sent.ok) return sent
   const { held } = turn.view.get('jobOrders', job.id)!
   change(turn, 'jobOrders', job.id, { held: addRanges(held, tasks) })
   const here = rangesSize(commonRanges(unplaced(job), tasks))
-  const rest = rangesSize(tasks) - here - toldSize(told.value)
-  const others = rest === 0 ? '' : `; ${rest} of them not waiting now`
-  return ok({ detail: `held: ${sizeOf(tasks)}${others}${toldText(told.value)}`, told: told.value })
+  const rest = rangesSize(tasks) - here - sentSize(sent.value)
+  const others = rest === 0 ? '' : `; ${rest} not currently pending`
+  return ok({
+    detail: `held: ${sizeOf(tasks)}${others}${notifiedText(sent.value)}`,
+    told: sent.value,
+  })
 }
 
-function toldSize(told: readonly Told[]): number {
-  return told.reduce(
+function sentSize(sent: readonly Told[]): number {
+  return sent.reduce(
     (sum, { tasks }) => sum + rangesSize(parseRanges(tasks, { last: limits.taskNumberMax }) ?? []),
     0,
   )
@@ -194,93 +200,98 @@ function sizeOf(tasks: Ranges): string {
   return size === 1 ? '1 task' : `${size} tasks`
 }
 
-function release(turn: Turn, { job, tasks }: Asked): Answered {
+function release(turn: Turn, { job, tasks }: RequestParams): RequestResult {
   const { held } = turn.view.get('jobOrders', job.id)!
-  const told = tell(turn, { job, tasks: commonRanges(held, tasks) }, ['queued'], {
+  const sent = sendCommand(turn, { job, tasks: commonRanges(held, tasks) }, ['queued'], {
     verb: 'release',
   })
-  if (!told.ok) return told
+  if (!sent.ok) return sent
   change(turn, 'jobOrders', job.id, { held: subtractRanges(held, tasks) })
   const size = sizeOf(commonRanges(held, tasks))
-  return ok({ detail: `released: ${size}${toldText(told.value)}`, told: told.value })
+  return ok({ detail: `released: ${size}${notifiedText(sent.value)}`, told: sent.value })
 }
 
-function running(turn: Turn, { job, tasks }: Asked, constraint: Constraint): Answered {
-  const told = tell(turn, { job, tasks }, ['running'], constraint)
-  if (!told.ok) return told
-  if (told.value.length === 0) {
-    return no(
+function controlRunning(
+  turn: Turn,
+  { job, tasks }: RequestParams,
+  command: Command,
+): RequestResult {
+  const sent = sendCommand(turn, { job, tasks }, ['running'], command)
+  if (!sent.ok) return sent
+  if (sent.value.length === 0) {
+    return reject(
       'state',
-      `${constraint.verb}: none of these tasks of job ${job.id} runs now; ` +
-        `see gridnode status ${job.id}`,
+      `${command.verb}: none of these tasks of job ${job.id} is running; see gridnode ` +
+        `status ${job.id}`,
     )
   }
-  const size = toldSize(told.value)
+  const size = sentSize(sent.value)
   const done =
-    constraint.verb === 'signal'
-      ? `sent ${constraint.signal}`
-      : constraint.verb === 'suspend'
+    command.verb === 'signal'
+      ? `sent ${command.signal}`
+      : command.verb === 'suspend'
         ? 'suspended'
         : 'resumed'
-  const detail = `${done}: ${size === 1 ? '1 task' : `${size} tasks`}${toldText(told.value)}`
-  return ok({ detail, told: told.value })
+  const detail = `${done}: ${size === 1 ? '1 task' : `${size} tasks`}${notifiedText(sent.value)}`
+  return ok({ detail, told: sent.value })
 }
 
-/** [VERB-2] Ends tasks at their hosts. They are placed again, and what ran is charged. */
-function requeue(turn: Turn, { job }: Pick<Asked, 'job'>, tasks: Ranges): Answered {
+/** [VERB-2] Stops tasks at their hosts and requeues them. The time already used is charged. */
+function requeue(turn: Turn, { job }: Pick<RequestParams, 'job'>, tasks: Ranges): RequestResult {
   const states = ['queued', 'running']
   const starts = tranchesWith(turn, job, tasks, ['running'])
   if (documentOf(turn, job.id).rerun === 0 && starts.length > 0) {
-    return no(
+    return reject(
       'state',
-      `job ${job.id} was handed in as one whose tasks are not started again; ` +
-        'cancel it, or let it run',
+      `job ${job.id} was submitted as not rerunnable; cancel it or let it finish`,
     )
   }
-  const told = tell(turn, { job, tasks }, states, { verb: 'requeue' })
-  if (!told.ok) return told
-  if (told.value.length === 0) {
-    return no(
+  const sent = sendCommand(turn, { job, tasks }, states, { verb: 'requeue' })
+  if (!sent.ok) return sent
+  if (sent.value.length === 0) {
+    return reject(
       'state',
-      `no host has any of these tasks of job ${job.id}; ` + `see gridnode status ${job.id}`,
+      `none of these tasks of job ${job.id} is at a host; see gridnode status ${job.id}`,
     )
   }
-  const again = told.value.reduce<Ranges>(
+  const again = sent.value.reduce<Ranges>(
     (sum, one) => addRanges(sum, parseRanges(one.tasks, { last: limits.taskNumberMax }) ?? []),
     turn.view.get('jobOrders', job.id)!.again,
   )
   change(turn, 'jobOrders', job.id, { again })
-  return ok({ detail: `placed again${toldText(told.value)}`, told: told.value })
+  return ok({ detail: `requeued${notifiedText(sent.value)}`, told: sent.value })
 }
 
-/** [VERB-2] Requeues the tasks at sites that are ruled out, now and for the rest of the job. */
-function move(turn: Turn, { job, tasks, request }: Asked): Answered {
+/**
+ * [VERB-2] Requeues the tasks at the excluded sites, which stay excluded for the rest of the job.
+ */
+function move(turn: Turn, { job, tasks, request }: RequestParams): RequestResult {
   const { view, self } = turn
   const to = request.sites ?? []
-  const orders = view.get('jobOrders', job.id)!
+  const control = view.get('jobOrders', job.id)!
   const at = tranchesWith(turn, job, tasks, ['queued', 'running'])
   for (const site of to) {
     if (site !== self.site && !view.get('members', site)) {
-      return no('malformed', noMemberText(view, site))
+      return reject('malformed', noMemberText(view, site))
     }
   }
   if (to.length === 0 && at.length === 0) {
-    return no(
+    return reject(
       'state',
-      `no host has any of these tasks of job ${job.id}: there is nothing to ` +
-        'move; name the sites that it may go to',
+      `nothing to move: none of these tasks of job ${job.id} is at a host; specify the sites ` +
+        'where the job may run',
     )
   }
   const leaves = at.filter(({ tranche }) => to.length === 0 || !to.includes(tranche.host))
-  const away = leaves.reduce<Ranges>((sum, one) => addRanges(sum, one.tasks), [])
+  const moving = leaves.reduce<Ranges>((sum, one) => addRanges(sum, one.tasks), [])
   if (leaves.length > 0) {
-    const asked = requeue(turn, { job }, away)
-    if (!asked.ok) return asked
-    ruleOut(turn, job, to, orders.avoid)
-    return ok({ ...asked.value, detail: `moved: ${sizeOf(away)} ${asked.value.detail}` })
+    const requeued = requeue(turn, { job }, moving)
+    if (!requeued.ok) return requeued
+    ruleOut(turn, job, to, control.avoid)
+    return ok({ ...requeued.value, detail: `moved: ${sizeOf(moving)} ${requeued.value.detail}` })
   }
-  ruleOut(turn, job, to, orders.avoid)
-  return ok({ detail: `nothing of it is elsewhere; from now on only ${to.join(', ')}`, told: [] })
+  ruleOut(turn, job, to, control.avoid)
+  return ok({ detail: `no tasks to move; the job is now restricted to ${to.join(', ')}`, told: [] })
 }
 
 function ruleOut(
@@ -307,16 +318,16 @@ function ruleOut(
   }
 }
 
-function cancel(turn: Turn, { job, tasks, isAll }: Asked): Answered {
+function cancel(turn: Turn, { job, tasks, isAll }: RequestParams): RequestResult {
   if (isAll) {
     cancelJob(turn, job)
     return ok({ detail: 'cancelled', told: [] })
   }
-  const told = tell(turn, { job, tasks }, ['queued', 'running'], { verb: 'cancel' })
-  if (!told.ok) return told
+  const sent = sendCommand(turn, { job, tasks }, ['queued', 'running'], { verb: 'cancel' })
+  if (!sent.ok) return sent
   const { dropped } = turn.view.get('jobOrders', job.id)!
   change(turn, 'jobOrders', job.id, { dropped: addRanges(dropped, tasks) })
   const here = commonRanges(unplaced(job), tasks)
-  dropWaiting(turn, job, 'cancelled before it was placed', here)
-  return ok({ detail: `cancelled: ${sizeOf(tasks)}${toldText(told.value)}`, told: told.value })
+  dropWaiting(turn, job, 'cancelled before placement', here)
+  return ok({ detail: `cancelled: ${sizeOf(tasks)}${notifiedText(sent.value)}`, told: sent.value })
 }

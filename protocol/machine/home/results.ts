@@ -1,4 +1,5 @@
-// Fetches the results of ended tasks from their hosts, with growing pauses between failed attempts.
+// Fetches the results of finished tasks from their hosts, with exponential backoff after failed
+// attempts.
 
 import { clip } from '../../base/clip.ts'
 import { parseHash, type TrancheId } from '../../base/ids.ts'
@@ -26,7 +27,7 @@ export function askResult(turn: Turn, { job, task, tranche, host, report }: Home
   turn.effects.push({ kind: 'takeResult', job, task, tranche, host, tree: report.tree })
 }
 
-/** Ends a task, once its results are here or when there are none. */
+/** Completes a task once its results have arrived, or if it has none. */
 export function finish(turn: Turn, task: HomeTask, verdict = verdictOf(task.report!)): void {
   if (verdict.kind === 'again') return restart(turn, task)
   const why =
@@ -45,7 +46,7 @@ export function finish(turn: Turn, task: HomeTask, verdict = verdictOf(task.repo
   if (verdict.kind === 'failed' && verdict.reason === 'walltime') noteTimeout(turn, job.id)
 }
 
-/** [RUN-12] The checkpoint of a requeued task is here: the task is placed again with it. */
+/** [RUN-12] Requeues a task with its checkpoint, once the checkpoint has arrived. */
 function restart(turn: Turn, task: HomeTask): void {
   const tree = parseHash(task.report?.tree ?? '')
   if (!task.report || !tree) return
@@ -70,7 +71,7 @@ function restart(turn: Turn, task: HomeTask): void {
   releaseTranche(turn, task)
 }
 
-/** Notes that the results of one run are here, and counts what the run has used. */
+/** Records that the results of one run have arrived, and accounts for its usage. */
 function closeRun(turn: Turn, task: HomeTask): void {
   setTimer(turn, `result/${taskKey(task.job, task.task)}`, undefined)
   const tranche = turn.view.get('homeTranches', task.tranche)
@@ -78,9 +79,9 @@ function closeRun(turn: Turn, task: HomeTask): void {
   if (!tranche || !job) return
   const taken = addRanges(tranche.taken, [[task.task, task.task]])
   change(turn, 'homeTranches', tranche.id, { taken })
-  // Whatever the host says, a task cannot have used more than its cores for its walltime.
-  const { cores, walltime_seconds: most } = documentOf(turn, job.id)
-  const core_s = Math.min(task.report?.core_s ?? 0, cores * most)
+  // Regardless of the host's report, usage cannot exceed the task's cores times its walltime.
+  const { cores, walltime_seconds: walltime } = documentOf(turn, job.id)
+  const core_s = Math.min(task.report?.core_s ?? 0, cores * walltime)
   noteUsed(turn, job.user, core_s)
   if (task.report) countOwnTask(turn, task, { ...task.report, core_s })
 }
@@ -92,7 +93,7 @@ function releaseTranche(turn: Turn, { job, tranche }: HomeTask): void {
   turn.toPlace.add(job)
 }
 
-/** A home that is its own host claims nothing: the tranche is over with its last task. */
+/** Settles a local tranche with its last task. A home that is its own host issues no claim. */
 export function freeIfLocalDone(turn: Turn, id: TrancheId): void {
   const tranche = turn.view.get('homeTranches', id)
   if (!tranche || tranche.hold !== '' || tranche.state.kind === 'settled') return
@@ -109,30 +110,30 @@ export function onResultFailed(turn: Turn, event: EventOf<'resultFailed'>): void
   const key = taskKey(event.job, event.task)
   const known = turn.view.get('homeTasks', key)
   if (known?.state !== 'returning' || known.tranche !== event.tranche) return
-  // Attempts count only while the host is linked. While it is away the lease decides.
+  // Attempts count only while the host is linked. While it is unreachable, the lease applies.
   const tries = known.tries + (isUp(turn, known.host) ? 1 : 0)
   count(turn, 'result_failed')
   const detail = clip(event.detail, 500)
   const isOpen = turn.view.get('jobs', event.job)?.state.kind === 'open'
   if (tries >= resultTriesMax && event.here === true) {
-    // The home itself cannot keep them, so another host would not help.
+    // The home cannot store the results, so another host would not help.
     return finish(turn, withoutTree(known), {
       kind: 'failed',
       reason: 'results_not_stored',
-      detail: `results not kept: ${detail}`,
+      detail: `cannot store the results: ${detail}`,
     })
   }
-  if (tries >= resultTriesMax || !isOpen) return giveUpResult(turn, { ...known, detail })
+  if (tries >= resultTriesMax || !isOpen) return abandonResult(turn, { ...known, detail })
   change(turn, 'homeTasks', key, { tries, detail })
   const wait = Math.min(resultRetryMsMax, resultRetryMsMin * 2 ** Math.min(10, tries))
   setTimer(turn, `result/${key}`, turn.now + wait)
 }
 
-/** [TRANCHE-4] The host has not handed the results over: the task is placed again. */
-function giveUpResult(turn: Turn, { job, task, tranche, host, detail }: HomeTask): void {
+/** [TRANCHE-4] Requeues a task whose results could not be fetched from its host. */
+function abandonResult(turn: Turn, { job, task, tranche, host, detail }: HomeTask): void {
   count(turn, 'results_given_up')
   setTimer(turn, `result/${taskKey(job, task)}`, undefined)
-  placeAgain(turn, job, [[task, task]], `the results could not be fetched from ${host}: ${detail}`)
+  placeAgain(turn, job, [[task, task]], `cannot fetch the results from ${host}: ${detail}`)
   freeIfLocalDone(turn, tranche)
   acceptIfDue(turn, tranche)
   turn.toPlace.add(job)

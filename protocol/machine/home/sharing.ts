@@ -1,4 +1,4 @@
-// Shares a job's waiting tasks out among its hosts, by how long tasks take at each host.
+// Distributes a job's pending tasks among its hosts according to the task runtime at each host.
 
 import { compareBytes, type ContractId } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
@@ -15,28 +15,30 @@ import { leftInPlan } from './job-plan.ts'
 import { atOnceLeft, documentOf } from './records.ts'
 import { affordable } from './tranches.ts'
 
-/** So many tasks are looked at one by one. Any further ones count as waiting at the host. */
-const lookedAtMax = 2_000
+/**
+ * Maximum number of tasks inspected individually. The rest are assumed to be queued at the host.
+ */
+const inspectedMax = 2_000
 const briefMsMax = 60_000
 
-/** Adds the run time of a task that is done to its contract's mean. */
+/** Adds the runtime of a completed task to its contract's mean. */
 export function noteRan(turn: Turn, id: ContractId, { started_ms, ended_ms }: TaskReport): void {
   const contract = turn.view.get('homeContracts', id)
   const job = contract && turn.view.get('jobNotes', contract.job)
   if (!contract || !job) return
-  const most = job.document.walltime_seconds * 1000
-  const ms = Math.min(most, Math.max(1, ended_ms - started_ms))
+  const walltimeMs = job.document.walltime_seconds * 1000
+  const ms = Math.min(walltimeMs, Math.max(1, ended_ms - started_ms))
   const { ran } = contract
   change(turn, 'homeContracts', id, { ran: { tasks: ran.tasks + 1, ms: ran.ms + ms } })
 }
 
 export interface Shared {
   readonly contract: HomeContract
-  /** How many of the waiting tasks the host may get at most. */
+  /** Maximum number of pending tasks that the host may receive. */
   readonly share: number
 }
 
-/** [AWARD-5] The contracts that can be given tasks now, the best first by the job's policy. */
+/** [AWARD-5] Returns the contracts that can take tasks now, best first by the job's policy. */
 export function sharedOut(turn: Turn, job: Job, contracts: readonly HomeContract[]): Shared[] {
   const { policy } = documentOf(turn, job.id)
   const able = contracts.filter((contract) => canTake(turn, contract, job))
@@ -61,7 +63,7 @@ export function sharedOut(turn: Turn, job: Job, contracts: readonly HomeContract
   return able.map((contract, at) => ({ contract, share: shares[at]! }))
 }
 
-/** No tasks are kept for a host that can take none now. */
+/** No tasks are set aside for a host that cannot take any now. */
 function canTake(turn: Turn, contract: HomeContract, job: Job): boolean {
   const { host, sid } = contract
   if (!reach(turn, host) || outboxFull(turn, host)) return false
@@ -69,7 +71,7 @@ function canTake(turn: Turn, contract: HomeContract, job: Job): boolean {
   return affordable(turn, contract, job) > 0 && leftInPlan(turn, job, contract) > 0
 }
 
-/** Whether tasks of the job take hardly longer than a round trip and staging, by those done. */
+/** Returns whether the completed tasks took little longer than a round trip plus staging. */
 export function isBrief(turn: Turn, job: Job): boolean {
   const { tasks, referenceMs } = ranSoFar(turn, job)
   return tasks > 0n && referenceMs <= tasks * BigInt(briefMsMax) * 1000n
@@ -87,8 +89,8 @@ function ranSoFar(turn: Turn, job: Job): { tasks: bigint; referenceMs: bigint } 
 }
 
 /**
- * How long a task takes at a host: the mean of the tasks done there. Without any, the mean of all
- * hosts at this host's speed. Without any at all, the walltime, which is meant for the reference
+ * Estimates the task runtime at a host: the mean of the tasks completed there, or else the mean
+ * over all hosts scaled to this host's speed, or else the walltime, which refers to the reference
  * core.
  */
 export function paceOf(
@@ -106,11 +108,11 @@ export function paceOf(
 function lanesOfContract(turn: Turn, contract: HomeContract, taskMs: number): Lanes {
   const { view, now } = turn
   const ranMs: number[] = []
-  let lookedAt = 0
+  let inspected = 0
   for (const id of contract.tranches) {
     const tranche = view.get('homeTranches', id)
-    if (!tranche || lookedAt > lookedAtMax) continue
-    lookedAt += rangesSize(tranche.open)
+    if (!tranche || inspected > inspectedMax) continue
+    inspected += rangesSize(tranche.open)
     for (const task of rangesValues(tranche.open)) {
       const known = view.get('homeTasks', taskKey(tranche.job, task))
       if (known?.tranche !== id || known.state !== 'running') continue

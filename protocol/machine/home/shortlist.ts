@@ -1,5 +1,5 @@
-// Chooses the sites that a round of the auction asks for bids, with a reason for each site that is
-// not asked, and writes the call to them.
+// Selects the sites to call in an auction round, records why each other site is excluded, and
+// creates the call for bids.
 
 import { sha256Hex } from '../../base/crypto.ts'
 import type { SiteName } from '../../base/ids.ts'
@@ -60,7 +60,7 @@ export function callFor(
       walltime_seconds: document.walltime_seconds,
       inputs_bytes: inputsBytes,
       ...(needs && { needs }),
-      ...(asksAccounts(turn, auction) && {
+      ...(needsOwner(turn, auction) && {
         owner: { user: document.user, project: document.project ?? '' },
       }),
       ...(grant !== undefined && { grant }),
@@ -72,49 +72,52 @@ export function callFor(
 
 export interface Shortlist {
   readonly asked: readonly SiteName[]
-  /** The sites that are asked, and why others are not, as far as those are named [ANNOUNCE-15]. */
+  /**
+   * The called sites, and the reasons for those excluded sites that are listed by name
+   * [ANNOUNCE-15].
+   */
   readonly entries: Entries
   readonly unnamed: Unnamed
 }
 
-/** [ANNOUNCE-14] The sites to ask, and a reason for every other site. */
+/** [ANNOUNCE-14] Returns the sites to call, and a reason for every other site. */
 export function shortlist(turn: Turn, auctionRequest: AuctionRequest): Shortlist {
   const entries: Entries = {}
   const unnamed: { [reason in UnfitReason]?: number } = {}
   let named = 0
-  const leaveOut = (site: SiteName, why: Unfit): void => {
+  const exclude = (site: SiteName, why: Unfit): void => {
     if (named++ < limits.unfitSitesNamed) entries[site] = { kind: 'unfit', ...why }
     else unnamed[why.reason] = (unnamed[why.reason] ?? 0) + 1
   }
   const { job } = auctionRequest
   const fit: Candidate[] = []
   for (const { site, why, candidate } of judged(turn, auctionRequest)) {
-    if (why) leaveOut(site, why)
+    if (why) exclude(site, why)
     else fit.push(candidate)
   }
-  const most = turn.self.market.shortlistSites
-  // If nobody else can be asked, or nobody else has answered, those that returned tasks are asked.
+  const limit = turn.self.market.shortlistSites
+  // Sites that returned tasks are called only if no other site is eligible or has responded.
   const able =
     !job || (job.idleRounds > 0 && openContracts(turn, job).length === 0)
       ? fit
       : withoutRefusers(turn, job, fit, ({ offer }) => offer.site)
   for (const { offer } of fit.filter((one) => !able.includes(one))) {
-    const detail = 'it gave tasks of this job back; others are asked first'
-    leaveOut(offer.site, { reason: 'gave_back', detail })
+    const detail = 'it returned tasks of this job; other sites are called first'
+    exclude(offer.site, { reason: 'gave_back', detail })
   }
   const ranked =
-    able.length <= most
+    able.length <= limit
       ? able.toSorted(compareCandidates)
       : able
           .map((one) => ({ ...one, lot: lotOf(auctionRequest, one.offer.site) }))
           .sort(compareCandidates)
-  for (const { offer } of ranked.slice(most)) {
-    const detail = `the ${most} most promising sites were asked`
-    leaveOut(offer.site, { reason: 'not_shortlisted', detail })
+  for (const { offer } of ranked.slice(limit)) {
+    const detail = `only the ${limit} most promising sites were called`
+    exclude(offer.site, { reason: 'not_shortlisted', detail })
   }
-  const asked = ranked.slice(0, most).map(({ offer }) => offer.site)
-  for (const site of asked) entries[site] = { kind: 'asked' }
-  return { asked, entries, unnamed }
+  const called = ranked.slice(0, limit).map(({ offer }) => offer.site)
+  for (const site of called) entries[site] = { kind: 'asked' }
+  return { asked: called, entries, unnamed }
 }
 
 type Judged = { readonly site: SiteName } & (
@@ -122,26 +125,29 @@ type Judged = { readonly site: SiteName } & (
   | { readonly why?: undefined; readonly candidate: Candidate }
 )
 
-/** Every site whose offer counts now: what is known of it, or why it cannot win the job. */
+/** Yields every site with a valid offer, as a candidate or with the reason it is ineligible. */
 export function* judged(turn: Turn, auctionRequest: AuctionRequest): Iterable<Judged> {
   const { document, budgetLeft, avoid } = auctionRequest
   const compiled =
     document.requirements === '' ? undefined : compileRequirement(document.requirements)
   const requirement = compiled?.ok ? compiled.value : undefined
   const taken = new Set(auctionRequest.taken)
-  for (const [, kept] of turn.view.entries('offers')) {
-    const { site } = kept.offer
-    if (taken.has(site) || kept.expiresEpochMs <= turn.now) continue
+  for (const [, cached] of turn.view.entries('offers')) {
+    const { site } = cached.offer
+    if (taken.has(site) || cached.expiresEpochMs <= turn.now) continue
     if (isFrozen(turn.view, site)) {
-      const detail = 'there is proof that it lied: gridnode evidence'
+      const detail = 'there is proof that it misbehaved; see gridnode evidence'
       yield { site, why: { reason: 'frozen', detail } }
       continue
     }
     if (avoid.includes(site)) {
-      yield { site, why: { reason: 'placement', detail: 'its owner had it moved away from there' } }
+      yield {
+        site,
+        why: { reason: 'placement', detail: 'the owner moved the job away from this site' },
+      }
       continue
     }
-    const candidate = candidateOf(turn, document, kept)
+    const candidate = candidateOf(turn, document, cached)
     const why =
       compiled && !compiled.ok
         ? { reason: 'requirements' as const, detail: compiled.refusal.detail }
@@ -150,37 +156,37 @@ export function* judged(turn: Turn, auctionRequest: AuctionRequest): Iterable<Ju
   }
 }
 
-/** `budgetLeft` is the smaller of the job's budget and what is left of its allowance. */
+/** Names the allowance in the reason if it, rather than the job's budget, limits `budgetLeft`. */
 function namingAllowance(turn: Turn, { document, budgetLeft }: AuctionRequest, why: Unfit): Unfit {
   const found = why.reason === 'budget' ? allowanceFor(turn, document) : undefined
   if (found?.standing.left !== budgetLeft) return why
   const detail =
-    `one task may cost more than the ${formatCredits(budgetLeft)} left of the ` +
-    `allowance of ${found.payer.name}`
+    `one task may cost more than the ${formatCredits(budgetLeft)} remaining in the allowance ` +
+    `of ${found.payer.name}`
   return { ...why, detail }
 }
 
-/** [ANNOUNCE-11] Decides among equal sites, so that each is asked equally often. */
+/** [ANNOUNCE-11] Breaks ties between equal sites, so that each is called equally often. */
 function lotOf({ lot }: AuctionRequest, site: SiteName): string {
   return sha256Hex(`gridnode/v1/lot\n${lot} ${site}`)
 }
 
-/** Whether the job itself rules a site out, as far as its offer is known here. */
+/** Returns whether the job's own requirements exclude a site, based on its cached offer. */
 export function isRuledOut(
   turn: Turn,
   { document, budgetLeft }: AuctionRequest,
   site: SiteName,
 ): boolean {
-  const kept = turn.view.get('offers', site)
-  if (!kept) return false
+  const cached = turn.view.get('offers', site)
+  if (!cached) return false
   const compiled =
     document.requirements === '' ? undefined : compileRequirement(document.requirements)
   if (compiled && !compiled.ok) return true
-  const why = unfit(document, compiled?.value, budgetLeft, candidateOf(turn, document, kept))
+  const why = unfit(document, compiled?.value, budgetLeft, candidateOf(turn, document, cached))
   return why !== undefined && ruledOutByJob.has(why.reason)
 }
 
-/** What the job asks for. Other reasons may have changed since the offer that we know. */
+/** Reasons that follow from the job's request. Others may have changed since the cached offer. */
 const ruledOutByJob: ReadonlySet<UnfitReason> = new Set([
   'placement',
   'cores',
@@ -190,18 +196,18 @@ const ruledOutByJob: ReadonlySet<UnfitReason> = new Set([
   'budget',
 ])
 
-/** Whether a site that is asked runs tasks under accounts of their owners. */
-function asksAccounts(turn: Turn, { entries }: Pick<Auction, 'entries'>): boolean {
+/** Returns whether any called site runs tasks under per-owner accounts. */
+function needsOwner(turn: Turn, { entries }: Pick<Auction, 'entries'>): boolean {
   return Object.entries(entries).some(
     ([site, { kind }]) =>
       kind === 'asked' && turn.view.get('offers', site)?.offer.abilities?.includes('accounts'),
   )
 }
 
-/** The last place, for sites that do not publish what the expression needs. */
+/** Lowest rank, for sites that do not publish the attributes that the expression uses. */
 const unranked = -(2n ** 63n)
 
-/** [AWARD-1] The value of the job's `rank` expression for a site; 0 without one. */
+/** [AWARD-1] Evaluates the job's `rank` expression for a site. Returns 0 if it has none. */
 export function rankOf(turn: Turn, document: JobDocument, offer: ClusterOffer): bigint {
   const { rank } = document
   if (rank === undefined || rank === '') return 0n
@@ -211,7 +217,9 @@ export function rankOf(turn: Turn, document: JobDocument, offer: ClusterOffer): 
   return value.ok ? value.value : unranked
 }
 
-/** What an expression can read of a site; what costs time only if it is named. */
+/**
+ * Returns a site's attributes for an expression. Expensive ones are computed only if it uses them.
+ */
 export function attributesOf(
   turn: Turn,
   document: JobDocument,
@@ -231,9 +239,9 @@ export function attributesOf(
   }
 }
 
-export function candidateOf(turn: Turn, document: JobDocument, kept: KeptOffer): Candidate {
-  const own = kept.offer.site === turn.self.site
-  const offer = own ? { ...kept.offer, ...turn.view.get('ownFigures', 'own') } : kept.offer
+export function candidateOf(turn: Turn, document: JobDocument, cached: KeptOffer): Candidate {
+  const own = cached.offer.site === turn.self.site
+  const offer = own ? { ...cached.offer, ...turn.view.get('ownFigures', 'own') } : cached.offer
   const isGranted = !own && allocationNamed(turn.self.people, document) !== undefined
   const price = askedPrice(offer, pricedTask(turn.self.site, document), turn.now)
   return {
@@ -262,16 +270,18 @@ export function candidateOf(turn: Turn, document: JobDocument, kept: KeptOffer):
   }
 }
 
-/** [ANNOUNCE-16] A site that was not heard yet gives us the credit that its offer names. */
+/**
+ * [ANNOUNCE-16] Before first contact, a site is assumed to grant the credit stated in its offer.
+ */
 function creditAt(
   turn: Turn,
   document: JobDocument,
   { site, credit = zeroMicrocredits }: ClusterOffer,
 ): Microcredits {
   const { view, self } = turn
-  const isUnauthenticated =
+  const isFirstContact =
     !view.get('heardPeers', site) &&
     view.get('ledgerCredits', `${site}>${self.site}`) === undefined &&
     allocationNamed(self.people, document) === undefined
-  return isUnauthenticated ? credit : payableFor(turn, document, site)
+  return isFirstContact ? credit : payableFor(turn, document, site)
 }

@@ -1,4 +1,5 @@
-// Keeps a job at few sites: counts where it is, and chooses the bidders that may join.
+// Enforces a job's limit on the number of sites: counts the sites in use and selects the bidders
+// that may be added.
 
 import type { SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
@@ -10,7 +11,7 @@ import type { Turn } from '../model/turn.ts'
 import { planConstraint } from './planning.ts'
 import { budgetLeft, documentOf, openContracts } from './records.ts'
 
-/** Sites that take its tasks, or have some that have not ended. */
+/** Returns the sites that accept the job's tasks or still have unfinished ones. */
 function sitesOf(turn: Turn, job: Job): ReadonlySet<SiteName> {
   return new Set(
     job.contracts.flatMap((id) => {
@@ -20,15 +21,15 @@ function sitesOf(turn: Turn, job: Job): ReadonlySet<SiteName> {
   )
 }
 
-/** Whether no further site may join, and those where the job is still take tasks. */
+/** Returns whether the site limit is reached and the sites in use still accept tasks. */
 export function hasAllSites(turn: Turn, job: Job): boolean {
-  const { sites_max: most = 0 } = documentOf(turn, job.id)
-  return most > 0 && openContracts(turn, job).length > 0 && sitesOf(turn, job).size >= most
+  const { sites_max: limit = 0 } = documentOf(turn, job.id)
+  return limit > 0 && openContracts(turn, job).length > 0 && sitesOf(turn, job).size >= limit
 }
 
 /**
- * [AWARD-8] The bids that may get tasks: of sites where the job is, and of the best plan for the
- * waiting tasks with as many further sites as are allowed.
+ * [AWARD-8] Returns the bids that may receive tasks: those of sites already in use, and those in
+ * the best plan for the pending tasks within the site limit.
  */
 export function ofFewSites(
   turn: Turn,
@@ -36,23 +37,23 @@ export function ofFewSites(
   ranked: readonly RankedBid[],
 ): readonly RankedBid[] {
   const document = documentOf(turn, job.id)
-  const { sites_max: most = 0, policy } = document
-  if (most === 0) return ranked
+  const { sites_max: limit = 0, policy } = document
+  if (limit === 0) return ranked
   const here = sitesOf(turn, job)
-  const unauthenticated = ranked.filter(({ bid }) => !here.has(bid.host))
-  // As ever, a free slot anywhere comes before a place in a queue [AWARD-3].
-  const free = unauthenticated.filter(({ bid }) => bid.slots > 0)
-  const others = free.length > 0 ? free : unauthenticated
-  const left = Math.max(0, most - here.size)
-  if (unauthenticated.length <= left) return ranked
+  const newSites = ranked.filter(({ bid }) => !here.has(bid.host))
+  // As always, a free slot at any site ranks above a queue position [AWARD-3].
+  const free = newSites.filter(({ bid }) => bid.slots > 0)
+  const others = free.length > 0 ? free : newSites
+  const left = Math.max(0, limit - here.size)
+  if (newSites.length <= left) return ranked
   const constraint = planConstraint(turn, document, {
     tasks: rangesSize(job.waiting),
     budget: budgetLeft(turn, job),
   })
-  // A call by gossip may bring hundreds of bids.
+  // A gossiped call may return hundreds of bids.
   const best = others.slice(0, limits.shortlistSites)
   const plans = left === 0 ? [] : plansFor(best, { ...constraint, sitesMax: left })
-  // No plan for all tasks: the best sites do what they can.
+  // If no plan covers all tasks, use the best-ranked sites.
   const joining =
     bestPlan(policy, plans)?.shares.map(({ host }) => host) ??
     others.slice(0, left).map(({ bid }) => bid.host)

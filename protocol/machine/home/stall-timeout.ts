@@ -1,5 +1,5 @@
-// Decides how long a tranche may make no progress before its lease is no longer renewed. Otherwise
-// a host that reports "running" for ever would keep a job from ending.
+// Determines how long a tranche may stall before its lease is no longer renewed. Without this
+// limit, a host that reports "running" forever would keep a job from ending.
 
 import { rangesHave } from '../../base/ranges.ts'
 import { documentNow } from '../model/current-job.ts'
@@ -11,7 +11,7 @@ import type { Turn } from '../model/turn.ts'
 const slackMs = 3_600_000
 const stopMs = 900_000
 
-/** When a task of the tranche last started or ended, this report included. */
+/** Returns when a task of the tranche last started or finished, including this report. */
 export function movedBy(turn: Turn, tranche: HomeTranche, report: Report): number {
   const moves =
     tranche.state.kind === 'awarded' ||
@@ -23,12 +23,12 @@ export function movedBy(turn: Turn, tranche: HomeTranche, report: Report): numbe
   return moves ? turn.now : tranche.movedEpochMs
 }
 
-/** [TRANCHE-7] Whether nothing has happened for too long. */
+/** [TRANCHE-7] Returns whether the tranche has made no progress for too long. */
 export function standsStill(turn: Turn, tranche: HomeTranche): boolean {
-  // No lease protects us from ourselves.
+  // Local tranches never count as stalled.
   const job = documentNow(turn.view, tranche.job)
   if (tranche.hold === '' || !job) return false
   const { start_within_seconds: start, walltime_seconds: walltime } = job
-  const patienceMs = tranche.stop ? stopMs : (start + walltime) * 1000 + slackMs
-  return turn.now - tranche.movedEpochMs > patienceMs
+  const timeoutMs = tranche.stop ? stopMs : (start + walltime) * 1000 + slackMs
+  return turn.now - tranche.movedEpochMs > timeoutMs
 }

@@ -1,5 +1,5 @@
-// Sends orders for single tasks to their host, such as hold or signal. Orders of a tranche are
-// numbered and sent again until the host has answered, or until the tranche is over.
+// Sends control commands for individual tasks, such as hold or signal, to their host. The commands
+// of a tranche are numbered and resent until the host responds or the tranche ends.
 
 import type { JobId, SiteName, TrancheId } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
@@ -24,9 +24,11 @@ import { taskKey } from '../model/tables.ts'
 import { change, count, send, setTimer, type Turn } from '../model/turn.ts'
 import { changeJob } from './records.ts'
 
-const againMs = 5_000
+const retryMs = 5_000
 
-/** Tranches of a job with open tasks among these and in these states, and those tasks. */
+/**
+ * Returns the job's tranches that have any of these tasks in these states, with the matching tasks.
+ */
 export function tranchesWith(
   turn: Turn,
   job: Job,
@@ -65,7 +67,7 @@ function inState(
   return found
 }
 
-/** A host that has too many unanswered orders to take one more; undefined: there is none. */
+/** Returns a host with too many unacknowledged commands to accept another, if there is one. */
 export function roomFor(
   turn: Turn,
   at: readonly { readonly tranche: HomeTranche }[],
@@ -76,7 +78,7 @@ export function roomFor(
   )?.tranche.host
 }
 
-/** [CONTROL-1] The next number of the tranche's orders, without gaps. */
+/** [CONTROL-1] Sends a control command with the tranche's next sequence number, without gaps. */
 export function order(
   turn: Turn,
   tranche: HomeTranche,
@@ -99,27 +101,32 @@ export function order(
   return { tranche: id, n: one.n, host, tasks: one.tasks, state: 'sent', words: '' }
 }
 
-/** [CONTROL-2] Sends the open orders, again every five seconds until they are answered. */
+/** [CONTROL-2] Sends the unacknowledged commands, and resends them every five seconds. */
 export function tellOrders(turn: Turn, id: TrancheId): void {
   const tranche = turn.view.get('homeTranches', id)
-  const orders = turn.view.get('trancheOrders', id)
-  if (!orders) return
+  const control = turn.view.get('trancheOrders', id)
+  if (!control) return
   const kind = tranche?.state.kind
   const isOver =
     !tranche || kind === 'lapsed' || kind === 'settled' || rangesSize(tranche.open) === 0
-  if (isOver) return dropOrders(turn, id)
-  send(turn, tranche.host, { kind: 'control', tranche: id, orders: orders.open })
-  setTimer(turn, `control/${id}`, turn.now + againMs)
+  if (isOver) return dropCommands(turn, id)
+  send(turn, tranche.host, { kind: 'control', tranche: id, orders: control.open })
+  setTimer(turn, `control/${id}`, turn.now + retryMs)
 }
 
-function dropOrders(turn: Turn, id: TrancheId): void {
-  const orders = turn.view.get('trancheOrders', id)
+function dropCommands(turn: Turn, id: TrancheId): void {
+  const control = turn.view.get('trancheOrders', id)
   const job = turn.view.get('homeTranches', id)?.job
   turn.view.remove('trancheOrders', id)
   setTimer(turn, `control/${id}`, undefined)
-  if (!orders || job === undefined) return
-  for (const { n } of orders.open) {
-    noteTold(turn, job, { tranche: id, n, state: 'void', words: 'its tasks had ended before' })
+  if (!control || job === undefined) return
+  for (const { n } of control.open) {
+    noteDelivery(turn, job, {
+      tranche: id,
+      n,
+      state: 'void',
+      words: 'the tasks had already finished',
+    })
   }
 }
 
@@ -129,64 +136,69 @@ export function onControlled(
   { tranche: id, through, refused }: MessageOf<'controlled'>,
 ): void {
   const tranche = turn.view.get('homeTranches', id)
-  const orders = turn.view.get('trancheOrders', id)
-  if (tranche?.host !== from || !orders) return
-  if (through > orders.last) return startAgain(turn, tranche, through)
-  const words = new Map(refused.map((one) => [one.n, one.words]))
-  const open = orders.open.filter(({ n }) => n > through)
-  if (open.length === orders.open.length) return
-  for (const { n, verb } of orders.open) {
+  const control = turn.view.get('trancheOrders', id)
+  if (tranche?.host !== from || !control) return
+  if (through > control.last) return resynchronize(turn, tranche, through)
+  const reasons = new Map(refused.map((one) => [one.n, one.words]))
+  const open = control.open.filter(({ n }) => n > through)
+  if (open.length === control.open.length) return
+  for (const { n, verb } of control.open) {
     if (n > through) continue
-    const why = words.get(n)
+    const why = reasons.get(n)
     if (why !== undefined) count(turn, 'orders_refused')
-    if (why !== undefined && verb === 'requeue') forgetAgain(turn, tranche, orders.open, n)
+    if (why !== undefined && verb === 'requeue') unmarkRequeued(turn, tranche, control.open, n)
     const state = why === undefined ? 'done' : 'refused'
-    noteTold(turn, tranche.job, { tranche: id, n, state, words: why ?? '' })
+    noteDelivery(turn, tranche.job, { tranche: id, n, state, words: why ?? '' })
   }
   change(turn, 'trancheOrders', id, { open })
   if (open.length === 0) setTimer(turn, `control/${id}`, undefined)
 }
 
-/** The host has done more than we know to have asked: our database is an older copy. */
-function startAgain(turn: Turn, { id, job }: HomeTranche, through: number): void {
+/**
+ * Resynchronizes when the host is ahead of the local sequence, which means the database is stale.
+ */
+function resynchronize(turn: Turn, { id, job }: HomeTranche, through: number): void {
   const { open = [] } = turn.view.get('trancheOrders', id) ?? {}
   turn.view.put('trancheOrders', id, { last: through, open: [] })
   setTimer(turn, `control/${id}`, undefined)
-  const words = 'not done: our records were put back to an earlier time; ask again'
-  for (const { n } of open) noteTold(turn, job, { tranche: id, n, state: 'refused', words })
+  const reason = 'not executed: this site was restored to an earlier state; repeat the request'
+  for (const { n } of open)
+    noteDelivery(turn, job, { tranche: id, n, state: 'refused', words: reason })
 }
 
-/** The host refused the requeue, so the end of these tasks will be their own. */
-function forgetAgain(
+/** Unmarks tasks whose requeue the host refused, so that their eventual outcome counts. */
+function unmarkRequeued(
   turn: Turn,
   { job }: HomeTranche,
   open: readonly Order[],
   number: number,
 ): void {
-  const orders = turn.view.get('jobOrders', job)
+  const control = turn.view.get('jobOrders', job)
   const tasks = open.find(({ n }) => n === number)?.tasks ?? ''
   const ranges = parseRanges(tasks, { last: limits.taskNumberMax }) ?? []
-  if (!orders) return
-  const again = orders.again.filter(
+  if (!control) return
+  const again = control.again.filter(
     ([first, last]) => rangesSize(commonRanges([[first, last]], ranges)) === 0,
   )
   change(turn, 'jobOrders', job, { again })
 }
 
-function noteTold(
+function noteDelivery(
   turn: Turn,
   job: JobId,
-  told: Pick<Told, 'tranche' | 'n' | 'state' | 'words'>,
+  delivery: Pick<Told, 'tranche' | 'n' | 'state' | 'words'>,
 ): void {
-  const orders = turn.view.get('jobOrders', job)
-  if (!orders) return
-  const { tranche, n, state, words } = told
-  const heard: JobOrders['heard'] = orders.heard.map((one) => ({
+  const control = turn.view.get('jobOrders', job)
+  if (!control) return
+  const { tranche, n, state, words: reason } = delivery
+  const history: JobOrders['heard'] = control.heard.map((one) => ({
     ...one,
     told: one.told
       .slice(0, toldMax)
-      .map((old) => (old.tranche === tranche && old.n === n ? { ...old, state, words } : old)),
+      .map((old) =>
+        old.tranche === tranche && old.n === n ? { ...old, state, words: reason } : old,
+      ),
   }))
-  change(turn, 'jobOrders', job, { heard })
+  change(turn, 'jobOrders', job, { heard: history })
   changeJob(turn, job, {})
 }

@@ -1,5 +1,5 @@
-// Commits tasks to a host as a tranche, pays for it with a hold, and answers the host's reports
-// with a lease. When a tranche is over, frees what it had reserved.
+// Commits tasks to a host as a tranche, backs it with a credit hold, and acknowledges the host's
+// reports with a lease. Releases the reservation when the tranche ends.
 
 import { sha256Hex } from '../../base/crypto.ts'
 import {
@@ -54,19 +54,19 @@ const startGraceSeconds = 30
 const holdValidMs = 3_600_000
 
 /**
- * [TRANCHE-1] Commits up to `wanted` waiting tasks under a contract. The hold is in the ledger
- * before the host gets any task. Returns how many tasks the money allowed.
+ * [TRANCHE-1] Commits up to `requested` pending tasks under a contract. The credit hold is in the
+ * ledger before the host receives any task. Returns the number of tasks that could be funded.
  */
-export function commitTasks(turn: Turn, id: ContractId, wanted: number): number {
-  const most = Math.min(wanted, limits.tasksPerTranche)
+export function commitTasks(turn: Turn, id: ContractId, requested: number): number {
+  const limit = Math.min(requested, limits.tasksPerTranche)
   let committed = 0
-  for (let more = 1; more > 0 && committed < most; committed += more) {
-    more = commitTranche(turn, id, most - committed)
+  for (let more = 1; more > 0 && committed < limit; committed += more) {
+    more = commitTranche(turn, id, limit - committed)
   }
   return committed
 }
 
-/** [RUN-12] A task with a checkpoint has inputs of its own, and therefore a tranche of its own. */
+/** [RUN-12] A task with a checkpoint has its own inputs, and therefore its own tranche. */
 function nextTranche(
   turn: Turn,
   job: Job,
@@ -81,14 +81,14 @@ function nextTranche(
   return { size }
 }
 
-function commitTranche(turn: Turn, id: ContractId, wanted: number): number {
+function commitTranche(turn: Turn, id: ContractId, requested: number): number {
   const { view, self, now } = turn
   const contract = view.get('homeContracts', id)
   const job = contract && view.get('jobs', contract.job)
   if (!contract || !job || outboxFull(turn, contract.host)) return 0
   if (contract.sid !== '' && whyNoWorkWith(turn, contract.host) !== undefined) return 0
-  const most = Math.min(affordable(turn, contract, job), leftInTime(turn, contract))
-  const { size, checkpoint } = nextTranche(turn, job, Math.min(wanted, most))
+  const limit = Math.min(affordable(turn, contract, job), leftInTime(turn, contract))
+  const { size, checkpoint } = nextTranche(turn, job, Math.min(requested, limit))
   const { taken: tasks, rest } = takeRanges(job.waiting, size)
   if (rangesSize(tasks) === 0) return 0
   const cap = clampMicrocredits(contract.taskCap * BigInt(rangesSize(tasks)))
@@ -201,9 +201,9 @@ function sendDocuments(turn: Turn, id: TrancheId): void {
 }
 
 /**
- * [TRANCHE-5] After a start: makes a lost award to ourselves again, since nothing is sent twice
- * within a site. Prolongs a lease that ran out while the node was down, so that the host can
- * report.
+ * [TRANCHE-5] Resumes a tranche after startup. Repeats a lost local award, since messages within a
+ * site are never resent, and extends a lease that expired while the daemon was down, so that the
+ * host can report.
  */
 export function resumeAward(turn: Turn, found: HomeTranche): void {
   const { id, hold, host, state } = found
@@ -233,7 +233,7 @@ export function renew(turn: Turn, tranche: HomeTranche): void {
   turn.toAck.add(tranche.id)
 }
 
-/** Takes tasks from a tranche and places them again. */
+/** Removes tasks from a tranche and requeues them. */
 export function takeBackTasks(
   turn: Turn,
   tranche: HomeTranche,
@@ -245,19 +245,19 @@ export function takeBackTasks(
   placeAgain(turn, tranche.job, tasks, detail)
 }
 
-/** Marks tasks that the host no longer works on. */
+/** Marks tasks as no longer open at the host. */
 export function removeOpenTasks(turn: Turn, id: TrancheId, tasks: Ranges): void {
   const { view } = turn
   const tranche = view.get('homeTranches', id)
   const contract = tranche && view.get('homeContracts', tranche.contract)
   if (!tranche || !contract) return
   const open = subtractRanges(tranche.open, tasks)
-  const gone = rangesSize(tranche.open) - rangesSize(open)
+  const removed = rangesSize(tranche.open) - rangesSize(open)
   change(turn, 'homeTranches', id, { open })
-  change(turn, 'homeContracts', contract.id, { outstanding: contract.outstanding - gone })
+  change(turn, 'homeContracts', contract.id, { outstanding: contract.outstanding - removed })
 }
 
-/** The hold has ended: the part of the reservation that was not spent is free again. */
+/** Releases the unspent part of the reservation after the credit hold has ended. */
 export function freeReservation(
   turn: Turn,
   tranche: HomeTranche,
@@ -286,7 +286,7 @@ export function freeReservation(
   })
 }
 
-/** The owner cancels: tells every host to stop, until it has. */
+/** Tells every host of a cancelled job to stop. Each acknowledgment repeats this until it has. */
 export function stopTranches(turn: Turn, job: Job): void {
   for (const id of job.contracts) {
     for (const tranche of turn.view.get('homeContracts', id)?.tranches ?? []) {
@@ -298,7 +298,7 @@ export function stopTranches(turn: Turn, job: Job): void {
   }
 }
 
-/** At the end of a step: sends each host its acknowledgements in one message. */
+/** Runs at the end of a step and sends each host its acknowledgments in batches. */
 export function ackMarked(turn: Turn): void {
   const byHost = new Map<SiteName, Ack[]>()
   for (const id of turn.toAck) {

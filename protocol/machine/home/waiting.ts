@@ -1,6 +1,6 @@
-// Holds tasks back at the home while they wait for their owner, for other jobs, for a time or for
-// their inputs. Looked at when the job is submitted, when a parent begins or ends, and at the times
-// that were named.
+// Parks tasks at the home while they wait for a release, a dependency, a begin time or their
+// inputs. The wait is reevaluated when the job is submitted, when a parent starts or ends, and at
+// the specified times.
 
 import { clip } from '../../base/clip.ts'
 import type { JobId } from '../../base/ids.ts'
@@ -27,17 +27,18 @@ import { askInputs, inherits, noteFailure, noteInputs } from './inherited-inputs
 import { changeJob, documentOf, dropWaiting, isOver, unplaced } from './records.ts'
 
 export const waitMsMax = 366 * 86_400_000
-const layingTriesMax = 10
+const mergeTriesMax = 10
 
 /**
- * [JOB-12] Why a job cannot wait for what it names; undefined: it can. Nothing waits in a circle.
+ * [JOB-12] Returns why the dependencies or begin time are invalid, if they are. Cycles cannot
+ * occur.
  */
 export function wrongWait(
   turn: Turn,
   document: Pick<JobDocument, 'after' | 'begin_ms' | 'tasks'>,
 ): string | undefined {
   if ((document.begin_ms ?? 0) > turn.now + waitMsMax) {
-    return 'a job begins within a year of its submission; choose an earlier time'
+    return 'the begin time must be within one year of submission; choose an earlier time'
   }
   for (const { kind, job } of document.after ?? []) {
     if (kind === 'singleton') continue
@@ -45,14 +46,14 @@ export function wrongWait(
     const notes = turn.view.get('jobNotes', job)
     if (!parent || !notes) {
       return (
-        `${kind}: no job ${job || '(none named)'} is known at this site; ` +
-        'a job waits for jobs of the same site that are still remembered'
+        `${kind}: job ${job || '(none specified)'} not found at this site; a dependency must ` +
+        'be a job of the same site that has not been purged'
       )
     }
     if (kind !== 'aftercorr') continue
     const rest = subtractRanges(tasksIn(document), tasksIn(notes.document))
     if (rest.length > 0) {
-      return `aftercorr: job ${job} has no task ${rest[0]![0]}; both jobs need the same tasks`
+      return `aftercorr: job ${job} has no task ${rest[0]![0]}; both jobs must have the same tasks`
     }
   }
   return undefined
@@ -76,10 +77,10 @@ export function beginWaiting(turn: Turn, id: JobId): void {
   updateWaiting(turn, id)
 }
 
-/** Notes the job with each job that it waits for, so that their begin or end wakes it. */
+/** Registers the job with each of its dependencies, so that their start or end wakes it. */
 export function registerWithParents(turn: Turn, id: JobId, document: JobDocument): void {
   for (const { kind, job } of document.after ?? []) {
-    const key = kind === 'singleton' ? lineOf(document) : job
+    const key = kind === 'singleton' ? singletonKey(document) : job
     const known = turn.view.get('children', key) ?? { jobs: [], eager: false, begunEpochMs: 0 }
     const eager = known.eager || kind === 'after' || kind === 'aftercorr'
     const jobs = known.jobs.includes(id) ? known.jobs : [...known.jobs, id]
@@ -88,14 +89,14 @@ export function registerWithParents(turn: Turn, id: JobId, document: JobDocument
   }
 }
 
-/** The key that jobs of one owner and name share, which run one at a time. */
-function lineOf({ key, name }: Pick<JobDocument, 'key' | 'name'>): string {
+/** Returns the key shared by jobs with the same owner and name, which run one at a time. */
+function singletonKey({ key, name }: Pick<JobDocument, 'key' | 'name'>): string {
   return `${key}/${name}`
 }
 
 /**
- * Sorts a job's tasks anew into those that may be placed and those that wait. Tasks that became
- * free get a round at once. Doing it again changes nothing.
+ * Repartitions a job's tasks into eligible and parked ones. Newly eligible tasks trigger a round
+ * immediately. Idempotent.
  */
 export function updateWaiting(turn: Turn, id: JobId): void {
   const { view, now } = turn
@@ -103,35 +104,35 @@ export function updateWaiting(turn: Turn, id: JobId): void {
   const job = view.get('jobs', id)
   if (!before || job?.state.kind !== 'open') return
   const pending = subtractRanges(unplaced(job), before.ready)
-  const standing = waitStateNow(turn, job, pending)
-  const inheriting = rangesSize(standing.ready) > 0 && inherits(documentOf(turn, id))
-  if (inheriting) askInputs(turn, id, standing.ready)
-  const ready = inheriting ? before.ready : addRanges(before.ready, standing.ready)
-  if (rangesSize(standing.dead) > 0) dropWaiting(turn, job, standing.words, standing.dead)
+  const state = waitStateNow(turn, job, pending)
+  const inheriting = rangesSize(state.ready) > 0 && inherits(documentOf(turn, id))
+  if (inheriting) askInputs(turn, id, state.ready)
+  const ready = inheriting ? before.ready : addRanges(before.ready, state.ready)
+  if (rangesSize(state.dead) > 0) dropWaiting(turn, job, state.words, state.dead)
   const left = view.get('jobs', id)!
   const { free, parked } = splitPlaceable({ ...before, ready }, unplaced(left))
   const isFreed = rangesSize(subtractRanges(free, left.waiting)) > 0
   const waits = rangesSize(parked) > 0
   const sinceEpochMs = !waits ? 0 : before.sinceEpochMs > 0 ? before.sinceEpochMs : now
-  // The reason why tasks were ended stays readable.
-  const words =
-    waitText({ ...before, ready }, standing) ||
-    (inheriting ? 'its inputs are put together with what the jobs before it left' : '') ||
+  // Retain the reason why tasks were cancelled.
+  const message =
+    waitText({ ...before, ready }, state) ||
+    (inheriting ? 'merging its inputs with the outputs of its dependencies' : '') ||
     (left.cancelled > 0 ? before.words : '')
-  const wait: Wait = standing.wait ?? {
+  const wait: Wait = state.wait ?? {
     reason: inheriting && rangesSize(before.held) === 0 ? 'inputs' : 'held',
   }
-  const orders = { ...before, ready, sinceEpochMs, words, wait }
+  const control = { ...before, ready, sinceEpochMs, words: message, wait }
   const same =
     rangesSize(ready) === rangesSize(before.ready) &&
-    words === before.words &&
+    message === before.words &&
     sinceEpochMs === before.sinceEpochMs &&
     (!waits ||
       (wait.reason === before.wait?.reason && wait.untilEpochMs === before.wait.untilEpochMs))
-  if (!same) view.put('jobOrders', id, orders)
+  if (!same) view.put('jobOrders', id, control)
   const isSame = !isFreed && rangesSize(left.waiting) === rangesSize(free)
-  const says = rangesSize(free) === 0 && rangesSize(parked) === left.total && words !== ''
-  if (!isSame || (says && left.note !== words)) {
+  const setsNote = rangesSize(free) === 0 && rangesSize(parked) === left.total && message !== ''
+  if (!isSame || (setsNote && left.note !== message)) {
     changeJob(turn, id, {
       waiting: free,
       parked,
@@ -141,58 +142,58 @@ export function updateWaiting(turn: Turn, id: JobId): void {
         note: 'waiting for an auction',
         wait: { reason: 'auction' },
       }),
-      ...(says && { note: words }),
+      ...(setsNote && { note: message }),
     })
   }
   if (isFreed) setTimer(turn, `round/${id}`, now)
-  const giveUpMs = sinceEpochMs + waitMsMax
-  const until = Math.min(standing.untilMs ?? giveUpMs, giveUpMs)
+  const expiresMs = sinceEpochMs + waitMsMax
+  const until = Math.min(state.untilMs ?? expiresMs, expiresMs)
   setTimer(turn, `wait/${id}`, waits ? until : undefined)
   turn.toPlace.add(id)
 }
 
-/** [JOB-11] Looks again, or ends the tasks after a year of waiting. */
+/** [JOB-11] Reevaluates the wait, or cancels the tasks after a year of waiting. */
 export function onWaitDue(turn: Turn, id: JobId): void {
   const job = turn.view.get('jobs', id)
-  const orders = turn.view.get('jobOrders', id)
-  if (job?.state.kind !== 'open' || !orders) return
-  const since = orders.sinceEpochMs
+  const control = turn.view.get('jobOrders', id)
+  if (job?.state.kind !== 'open' || !control) return
+  const since = control.sinceEpochMs
   if (since > 0 && turn.now >= since + waitMsMax && rangesSize(job.parked) > 0) {
-    const words = `waited for a year: ${orders.words}`
-    change(turn, 'jobOrders', id, { words })
-    dropWaiting(turn, job, words, job.parked)
+    const message = `expired after one year: ${control.words}`
+    change(turn, 'jobOrders', id, { words: message })
+    dropWaiting(turn, job, message, job.parked)
     return void turn.toPlace.add(id)
   }
   updateWaiting(turn, id)
 }
 
-/** The merged inputs are ready: their tasks may be placed. */
+/** Makes tasks eligible once their merged inputs are ready. */
 export function onInputsLaid(turn: Turn, event: EventOf<'inputsLaid'>): void {
   const job = turn.view.get('jobs', event.job)
-  const orders = turn.view.get('jobOrders', event.job)
-  if (job?.state.kind !== 'open' || !orders) return
-  const pending = subtractRanges(unplaced(job), orders.ready)
-  // The owner may have altered the dependencies meanwhile.
+  const control = turn.view.get('jobOrders', event.job)
+  if (job?.state.kind !== 'open' || !control) return
+  const pending = subtractRanges(unplaced(job), control.ready)
+  // The owner may have changed the dependencies in the meantime.
   const tasks = commonRanges(waitStateNow(turn, job, pending).ready, event.tasks)
   const waits = rangesSize(subtractRanges(pending, tasks)) > 0
   if (!noteInputs(turn, event, waits)) return
-  change(turn, 'jobOrders', job.id, { ready: addRanges(orders.ready, tasks) })
+  change(turn, 'jobOrders', job.id, { ready: addRanges(control.ready, tasks) })
   updateWaiting(turn, job.id)
 }
 
 export function onInputsNotLaid(turn: Turn, event: EventOf<'inputsNotLaid'>): void {
   const job = turn.view.get('jobs', event.job)
-  const orders = turn.view.get('jobOrders', event.job)
-  if (job?.state.kind !== 'open' || !orders) return
+  const control = turn.view.get('jobOrders', event.job)
+  if (job?.state.kind !== 'open' || !control) return
   const tries = noteFailure(turn, event)
   if (tries === undefined) return
   count(turn, 'inputs_not_laid')
-  if (!event.permanent && tries < layingTriesMax) {
+  if (!event.permanent && tries < mergeTriesMax) {
     return setTimer(turn, `wait/${job.id}`, turn.now + Math.min(60_000, 1_000 * 2 ** tries))
   }
-  const words = clip(`its inputs cannot be put together: ${event.detail}`, 500)
-  change(turn, 'jobOrders', job.id, { words })
-  dropWaiting(turn, job, words, commonRanges(job.parked, event.tasks))
+  const message = clip(`cannot merge its inputs: ${event.detail}`, 500)
+  change(turn, 'jobOrders', job.id, { words: message })
+  dropWaiting(turn, job, message, commonRanges(job.parked, event.tasks))
   turn.toPlace.add(job.id)
 }
 
@@ -206,30 +207,30 @@ function waitStateNow(
   }
   const document = documentOf(turn, job.id)
   const earlier = earlierOf(turn, job, document)
-  const standing = waitStateOf(pending, document, {
+  const state = waitStateOf(pending, document, {
     nowMs: turn.now,
     parent: (parent) => parentOf(turn, parent as JobId),
     earlier,
   })
-  const wait = standing.jobs && ({ reason: 'dependency', jobs: standing.jobs } as const)
+  const wait = state.jobs && ({ reason: 'dependency', jobs: state.jobs } as const)
   const beginMs = document.begin_ms ?? 0
-  if (beginMs <= turn.now) return { ...standing, ...(wait && { wait }) }
-  const untilMs = Math.min(beginMs, standing.untilMs ?? beginMs)
+  if (beginMs <= turn.now) return { ...state, ...(wait && { wait }) }
+  const untilMs = Math.min(beginMs, state.untilMs ?? beginMs)
   return {
-    // The time itself is added where the text is shown.
-    ...standing,
+    // The time itself is appended where the text is displayed.
+    ...state,
     ready: emptyRanges,
     untilMs,
-    words: standing.words || 'for its begin',
+    words: state.words || 'for its scheduled start',
     wait: wait ?? { reason: 'begin_time', untilEpochMs: beginMs },
   }
 }
 
-function waitText(orders: JobOrders, { dead, words }: WaitState): string {
-  if (rangesSize(dead) > 0) return words
-  const isHeld = rangesSize(orders.held) > 0
-  if (words === '') return isHeld ? 'held: its owner may release it' : ''
-  return `${isHeld ? 'held, and waits' : 'waits'} ${words}`
+function waitText(control: JobOrders, { dead, words: message }: WaitState): string {
+  if (rangesSize(dead) > 0) return message
+  const isHeld = rangesSize(control.held) > 0
+  if (message === '') return isHeld ? 'held until released by its owner' : ''
+  return `${isHeld ? 'held, and waits' : 'waits'} ${message}`
 }
 
 function parentOf(turn: Turn, id: JobId): Parent | undefined {
@@ -247,14 +248,16 @@ function parentOf(turn: Turn, id: JobId): Parent | undefined {
   }
 }
 
-/** The next earlier job of this owner and name that is open; their submission times differ. */
+/**
+ * Returns an earlier open job with this owner and name. Their submission times are always distinct.
+ */
 function earlierOf(turn: Turn, job: Job, document: JobDocument): string {
   if (!document.after?.some(({ kind }) => kind === 'singleton')) return ''
-  const line = lineOf(document)
+  const singleton = singletonKey(document)
   for (const other of turn.view.those('jobs', isOpen)) {
     if (other.name !== job.name || other.id === job.id) continue
     if (other.submittedEpochMs >= job.submittedEpochMs) continue
-    if (lineOf(documentOf(turn, other.id)) === line) return other.id
+    if (singletonKey(documentOf(turn, other.id)) === singleton) return other.id
   }
   return ''
 }
@@ -263,10 +266,12 @@ function isOpen({ state }: Job): boolean {
   return state.kind !== 'ended'
 }
 
-/** The submission time of a new job: later than those of all others of the same owner and name. */
+/**
+ * Returns a submission time that is later than that of every other job with this owner and name.
+ */
 export function submittedAt(turn: Turn, { name, key }: JobDocument): number {
   let at = turn.now
-  // Nearly always none: they were submitted in the same millisecond, or the clock was set back.
+  // Usually empty. Matches only jobs submitted in the same millisecond or before a clock step back.
   for (const [id, age] of turn.view.upTo('jobs', -at, newestFirst)) {
     const isOfLine =
       turn.view.get('jobs', id)?.name === name && documentNow(turn.view, id)?.key === key
@@ -279,7 +284,9 @@ function newestFirst({ submittedEpochMs }: Job): number {
   return -submittedEpochMs
 }
 
-/** At the end of a step: lets jobs that wait for this one look again, if that can help them. */
+/**
+ * Runs at the end of a step and wakes the jobs that depend on this one, if they may be affected.
+ */
 export function wakeChildren(turn: Turn, id: JobId): void {
   const job = turn.view.get('jobs', id)
   const isOverNow = job?.state.kind === 'ended'
@@ -298,23 +305,23 @@ function wake(turn: Turn, child: JobId): void {
   }
 }
 
-/** Wakes the oldest open job of this owner and name: no other one can be next. */
+/** Wakes the oldest open job with this owner and name, the only one that can be next. */
 export function wakeLine(turn: Turn, document: Pick<JobDocument, 'key' | 'name'>): void {
-  const line = lineOf(document)
-  const known = turn.view.get('children', line)
+  const singleton = singletonKey(document)
+  const known = turn.view.get('children', singleton)
   if (!known) return
   const open = known.jobs
     .flatMap((child) => turn.view.get('jobs', child) ?? [])
     .filter(({ state }) => state.kind !== 'ended')
     .sort((a, b) => a.submittedEpochMs - b.submittedEpochMs)
-  if (open.length === 0) return turn.view.remove('children', line)
+  if (open.length === 0) return turn.view.remove('children', singleton)
   if (open.length < known.jobs.length) {
-    change(turn, 'children', line, { jobs: open.map((job) => job.id) })
+    change(turn, 'children', singleton, { jobs: open.map((job) => job.id) })
   }
   wake(turn, open[0]!.id)
 }
 
-/** Notes when every task of a job has been started by a host, or is over. */
+/** Records the time at which every task of a job has started or finished. */
 function noteBegun(turn: Turn, id: JobId): void {
   const job = turn.view.get('jobs', id)
   const known = turn.view.get('children', id)
@@ -330,7 +337,7 @@ function noteBegun(turn: Turn, id: JobId): void {
   change(turn, 'children', id, { begunEpochMs: turn.now })
 }
 
-/** [JOB-12] Whether an open job waits for this one. Forgets those that do not wait any more. */
+/** [JOB-12] Returns whether an open job depends on this one. If none does, deletes the record. */
 export function isWaitedFor(turn: Turn, id: JobId): boolean {
   const children = turn.view.get('children', id)
   const waits =

@@ -1,6 +1,7 @@
-// Notifies a job's owner when a task has used a given share of its walltime [JOB-14].
+// Notifies a job's owner when a task has used a given percentage of its walltime [JOB-14].
 //
-// Invariant: a job has one timer, for its longest-running task, and each share is reported once.
+// Invariant: a job has one timer, for its longest-running task, and each threshold is reported
+// once.
 
 import type { JobId } from '../../base/ids.ts'
 import { rangesValues } from '../../base/ranges.ts'
@@ -11,7 +12,7 @@ import { taskKey } from '../model/tables.ts'
 import { setTimer, type Turn } from '../model/turn.ts'
 import { isDue, noteOnce } from './users/owner-notice.ts'
 
-/** Reports the shares that were reached, and sets the timer for the next one. */
+/** Reports the thresholds that have been reached, and sets the timer for the next one. */
 export function checkWalltime(turn: Turn, id: JobId): void {
   // The full walltime is reported when the host kills a task, not by this site's clock.
   const kinds = walltimeNoticeKinds.filter(
@@ -28,7 +29,7 @@ export function checkWalltime(turn: Turn, id: JobId): void {
   }
 }
 
-/** Infinity if no task is running. */
+/** Returns Infinity if no task is running. */
 function earliestStart({ view }: Turn, job: Job): number {
   let earliest = Infinity
   for (const id of job.contracts.flatMap((one) => view.get('homeContracts', one)?.tranches ?? [])) {

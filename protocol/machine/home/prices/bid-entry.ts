@@ -1,5 +1,4 @@
-// Turns a bid into the entry of its round: what a task can cost at the most, and when it would have
-// ended.
+// Converts a bid to an auction entry, with the maximum cost and expected completion time of a task.
 
 import type { JobDocument } from '../../../rules/jobs/job.ts'
 import { logPublic } from '../../../rules/ledger/ledger.ts'
@@ -14,7 +13,7 @@ import { taskCapOf } from './task-cap.ts'
 
 export type BidEntry = Extract<AuctionEntry, { kind: 'bid' }>
 
-/** Undefined when the bid has no tariff of its host. */
+/** Returns undefined if the bid does not match a valid tariff of its host. */
 export function bidEntry(
   turn: Turn,
   document: JobDocument,

@@ -1,4 +1,4 @@
-// Finds out from the price lists of sites whether a job would be much cheaper later in the day.
+// Uses the price lists of sites to determine whether a job would be much cheaper later in the day.
 
 import type { SiteName } from '../../../base/ids.ts'
 import { clampMicrocredits, type Microcredits } from '../../../base/units.ts'
@@ -10,13 +10,13 @@ import type { Turn } from '../../model/turn.ts'
 import { taskCapOf } from './task-cap.ts'
 
 const dayMs = 86_400_000
-/** More changes in a day are not looked at. */
+/** Maximum number of price changes examined per day. */
 const changesMax = 32
 
 /**
- * The cheapest moment of the next 24 hours at one of the sites, if all tasks then cost at least a
- * quarter less than `cost`. It is what their lists say of an idle site, and no bid. Load alone may
- * be over sooner, so the site's list has to be cheaper then than now.
+ * Returns the cheapest site and time in the next 24 hours, if the tasks would then cost at least
+ * 25% less than `cost`. This is the list price of an idle site, not a bid. High load may end
+ * sooner, so the list price itself must be lower then than it is now.
  */
 export function cheaperLater(
   { view, self, now }: Turn,

@@ -42,7 +42,7 @@ export interface DefaultBudget {
 
 const credit = 1_000_000n
 
-/** [JOB-15] Enough for the whole job, within the minimum and the site's limit. */
+/** [JOB-15] Returns a budget for the entire job, between the minimum and the site's limit. */
 export function defaultBudget(reader: Reader, document: JobDocument): DefaultBudget {
   const tasks = rangesSize(parseRanges(document.tasks, { last: limits.taskNumberMax }) ?? [])
   const [own, foreign] = [capAtHome(reader, document), capElsewhere(reader, document)]
@@ -53,7 +53,7 @@ export function defaultBudget(reader: Reader, document: JobDocument): DefaultBud
   return { budget: wanted < limit ? wanted : limit, needed }
 }
 
-/** [ALLOW-4] Zero unless the site charges its own users. */
+/** [ALLOW-4] Returns zero unless the site charges its own users. */
 function capAtHome(reader: Reader, document: JobDocument): bigint {
   const { view, self } = reader
   const offer = view.get('offers', self.site)?.offer
@@ -62,7 +62,7 @@ function capAtHome(reader: Reader, document: JobDocument): bigint {
   return highestCap(reader, document, offer, factor)
 }
 
-/** The lower median over the sites, so that one site cannot raise budgets by raising its prices. */
+/** Uses the lower median across sites, so that one site cannot inflate budgets with its prices. */
 function capElsewhere(reader: Reader, document: JobDocument): bigint {
   const caps = offersToPrice(reader, document)
     .map((offer) => highestCap(reader, document, offer))
@@ -70,7 +70,7 @@ function capElsewhere(reader: Reader, document: JobDocument): bigint {
   return caps[Math.floor((caps.length - 1) / 2)] ?? 0n
 }
 
-/** The offers of the other sites that could run the job now, or else of those it may go to. */
+/** Returns the offers of other sites that could run the job now, or else of all permitted sites. */
 function offersToPrice(reader: Reader, document: JobDocument): readonly ClusterOffer[] {
   const { view, self } = reader
   const mayLeave =
@@ -83,13 +83,13 @@ function offersToPrice(reader: Reader, document: JobDocument): readonly ClusterO
     .filter(({ reason }) => reason !== 'placement' && reason !== 'account')
   const fit = others.filter(({ reason }) => reason === undefined)
   if (others.length > 0) return (fit.length > 0 ? fit : others).map(({ offer }) => offer)
-  // Offers are not stored. Until they arrive after a start, the site's own prices are the estimate.
+  // Offers are not persisted. Until they arrive after startup, local prices serve as the estimate.
   const own = view.get('offers', self.site)?.offer
   const isFederated = [...view.entries('members')].some(([site]) => site !== self.site)
   return own && isFederated ? [own] : []
 }
 
-/** The offers of the other sites that could run the job. */
+/** Returns the offers of the other sites that could run the job. */
 export function fitOffers(reader: Reader, document: JobDocument): readonly ClusterOffer[] {
   return [...reader.view.entries('offers')]
     .map(([, { offer }]) => offer)
@@ -128,7 +128,10 @@ function whyUnfit(
   })?.reason
 }
 
-/** The cost of one task at the site's most expensive hour; without `factor`, at full load. */
+/**
+ * Returns the cost of one task at the site's most expensive hour; at full load unless `factor` is
+ * set.
+ */
 function highestCap(
   { self }: Pick<Reader, 'self'>,
   document: JobDocument,
@@ -138,5 +141,5 @@ function highestCap(
   const task = pricedTask(self.site, document)
   return rowsAtAnyTime(pricesOf(offer), task)
     .map((row) => taskCapOf(document, ratesFor(row, task), factor ?? row.factor_permille_max))
-    .reduce((most, cap) => (cap > most ? cap : most))
+    .reduce((max, cap) => (cap > max ? cap : max))
 }

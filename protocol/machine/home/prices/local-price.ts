@@ -1,5 +1,5 @@
-// Prices what this site's own people run at home, where the config asks them for a part of its
-// prices [ALLOW-4].
+// Prices the jobs that local users run at their home, if the site is configured to charge them a
+// fraction of its list prices [ALLOW-4].
 
 import { zeroMicrocredits, type Microcredits } from '../../../base/units.ts'
 import type { JobDocument } from '../../../rules/jobs/job.ts'
@@ -10,7 +10,10 @@ import type { OwnPrice } from '../../model/home-records.ts'
 import type { Turn } from '../../model/turn.ts'
 import { taskCapOf } from './task-cap.ts'
 
-/** Undefined: it is free. What an allocation pays is: a site cannot owe itself [SLICE-4]. */
+/**
+ * Returns undefined for free work, including work on an allocation: a site cannot owe itself
+ * [SLICE-4].
+ */
 export function ownPrice({ view, self, now }: Turn, document: JobDocument): OwnPrice | undefined {
   const factorPermille = self.people?.ownWorkPermille ?? 0
   const offer = view.get('offers', self.site)?.offer
@@ -19,7 +22,7 @@ export function ownPrice({ view, self, now }: Turn, document: JobDocument): OwnP
   return { rates: askedPrice(offer, pricedTask(self.site, document), now).rates, factorPermille }
 }
 
-/** The most that one task can cost at home. */
+/** Returns the maximum cost of one task at the home. */
 export function ownTaskCap(turn: Turn, document: JobDocument): Microcredits {
   const own = ownPrice(turn, document)
   return own ? taskCapOf(document, own.rates, own.factorPermille) : zeroMicrocredits

@@ -1,5 +1,5 @@
-// Reprices the bids of a quote for a job that begins later. A bid is valid only now, so the price
-// comes from the site's price list for that hour, at full load: the job cannot cost more.
+// Reprices the bids of a quote for a job that starts later. A bid is valid only now, so the price
+// comes from the site's price list for that hour at full load, which is an upper limit.
 
 import type { SiteName } from '../../../base/ids.ts'
 import type { Microcredits } from '../../../base/units.ts'
@@ -14,9 +14,9 @@ import { ownTaskCap } from './local-price.ts'
 import { taskCapOf } from './task-cap.ts'
 
 /**
- * [QUOTE-7] The entry as it would be at `atBegin.now`.
+ * [QUOTE-7] Returns the entry as it would be at `atBegin.now`.
  *
- * @param waitSeconds from the bid until then
+ * @param waitSeconds time from the bid until then
  */
 export function entryAtBegin(
   atBegin: Turn,
@@ -42,7 +42,9 @@ export function entryAtBegin(
   }
 }
 
-/** The most that one task costs at the site then; undefined if its offer is unknown. */
+/**
+ * Returns the maximum cost of one task at that time, or undefined if the site's offer is unknown.
+ */
 export function capAtBegin(
   atBegin: Turn,
   document: WishedJob,

@@ -1,4 +1,4 @@
-// The most that one task of a job can cost at such rates.
+// Computes the maximum cost of one task of a job at the given rates.
 
 import type { Microcredits } from '../../../base/units.ts'
 import type { JobDocument } from '../../../rules/jobs/job.ts'

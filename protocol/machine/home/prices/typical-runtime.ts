@@ -1,11 +1,14 @@
-// Says how long tasks of an owner's earlier jobs of one name ran.
+// Computes the typical task runtime from an owner's earlier jobs with the same name.
 
 import type { JobDocument } from '../../../rules/jobs/job.ts'
 import type { Turn } from '../../model/turn.ts'
 
 const tasksMin = 3n
 
-/** The mean on the reference core; undefined: fewer than three are known to be done. */
+/**
+ * Returns the mean runtime on the reference core, or undefined with fewer than three completed
+ * tasks.
+ */
 export function usualSeconds(
   { view }: Pick<Turn, 'view'>,
   { name, key }: Pick<JobDocument, 'name' | 'key'>,

@@ -1,4 +1,4 @@
-// What a task of a job costs where it could run if there was more money [SLICE-1].
+// Computes the cost of a task at the sites where it could run with more credit [SLICE-1].
 
 import type { JobId, SiteName } from '../../../base/ids.ts'
 import type { JobDocument } from '../../../rules/jobs/job.ts'
@@ -11,17 +11,17 @@ import { auctionKey } from '../../model/tables.ts'
 import type { Turn } from '../../model/turn.ts'
 import { taskCapOf } from './task-cap.ts'
 
-interface Books {
+interface Reader {
   readonly view: Pick<Turn['view'], 'get' | 'entries'>
   readonly self: Pick<Turn['self'], 'site'>
   readonly now: number
 }
 
 /**
- * The sites that the last round left out for credit alone, and those that have a contract for the
- * job.
+ * Returns the offers of sites that the last round excluded only for lack of credit, and of sites
+ * with an open contract for the job.
  */
-export function offersUnpaid({ view, self }: Books, job: Job): readonly ClusterOffer[] {
+export function offersUnpaid({ view, self }: Reader, job: Job): readonly ClusterOffer[] {
   const { entries = {}, unnamed = {} } = view.get('auctions', auctionKey(job.id, job.round)) ?? {}
   const hosts = new Set<SiteName>()
   for (const id of job.contracts) {
@@ -34,7 +34,7 @@ export function offersUnpaid({ view, self }: Books, job: Job): readonly ClusterO
   if (!('credit' in unnamed)) {
     return [...hosts].flatMap((site) => view.get('offers', site)?.offer ?? [])
   }
-  // Of very many sites the round has kept no names.
+  // With very many sites, the round records only a count and not their names.
   const document = documentNow(view, job.id)!
   return [...view.entries('offers')]
     .map(([, { offer }]) => offer)
@@ -45,9 +45,9 @@ export function offersUnpaid({ view, self }: Books, job: Job): readonly ClusterO
     )
 }
 
-/** At the cheapest of these sites; 0: nowhere, or it is free. */
+/** Returns the lowest nonzero task cost among these offers, or 0 if there is none. */
 export function cheapestTask(
-  { view, self, now }: Books,
+  { view, self, now }: Reader,
   id: JobId,
   offers: readonly ClusterOffer[],
 ): bigint {

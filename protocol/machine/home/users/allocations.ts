@@ -1,5 +1,5 @@
-// Finds the allocations that this site may spend, and says when none may be spent. An allocation is
-// issued by a third site.
+// Finds the allocations that this site may spend, and determines when they are suspended. An
+// allocation is issued by a third site.
 
 import type { Sid, SiteName } from '../../../base/ids.ts'
 import { microcredits } from '../../../base/units.ts'
@@ -13,8 +13,8 @@ import type { Turn } from '../../model/turn.ts'
 type Reader = Pick<Turn['view'], 'get' | 'entries'>
 
 /**
- * The allocation of that name that this site may spend now. Of several, the one with most left; one
- * that rests only if all do.
+ * Returns the currently valid allocation with this name. Of several, picks the one with the largest
+ * balance, and a suspended one only if all are suspended.
  */
 export function grantNamed({ view, self, now }: Turn, name: string): GrantRecord | undefined {
   const ours = [...view.entries('ledgerGrants')]
@@ -34,7 +34,7 @@ export function grantNamed({ view, self, now }: Turn, name: string): GrantRecord
   return best
 }
 
-/** [GRANT-3] Those of this site's allocations whose holds are all in its log. */
+/** [GRANT-3] Returns the allocations whose credit holds are all known to be in the local log. */
 export function withoutResting(
   view: Reader,
   grants: readonly GrantRecord[],
@@ -54,7 +54,7 @@ function unclosedMember(view: Reader): SiteName | undefined {
   return undefined
 }
 
-/** What an authority has given to homes for a project, less what it has taken back [SLICE-6]. */
+/** Returns an authority's grants to homes for a project, less the amounts reclaimed [SLICE-6]. */
 export function slicesOf(
   view: Reader,
   { authority, project }: { readonly authority: SiteName; readonly project: string },
@@ -62,18 +62,18 @@ export function slicesOf(
   return [...view.entries('ledgerGrants')]
     .map(([, grant]) => grant)
     .filter((grant) => grant.authority === authority && isSameProject(grant.name, project))
-    .map((grant) => ({ ...grant, amount: microcredits(grant.amount - takenBack(view, grant)) }))
+    .map((grant) => ({ ...grant, amount: microcredits(grant.amount - reclaimed(view, grant)) }))
 }
 
-/** A home's report frees only slices from before the authority itself gave that host up. */
-function takenBack(view: Reader, { sid, amount, startsEpochMs }: GrantRecord): bigint {
+/** A home's report frees only slices that predate the authority's own abandonment of that host. */
+function reclaimed(view: Reader, { sid, amount, startsEpochMs }: GrantRecord): bigint {
   const sum = (view.get('allocationUsage', sid)?.stranded ?? [])
     .filter(({ host }) => (view.get('departed', host)?.sinceEpochMs ?? 0) > startsEpochMs)
     .reduce((all, one) => all + one.amount, 0n)
   return sum < amount ? sum : amount
 }
 
-/** What this site's holds reserve at hosts that have left, by allocation. */
+/** Returns the amounts that this site's holds reserve at departed hosts, by allocation. */
 export function strandedHolds(
   view: Reader,
   home: SiteName,
@@ -94,18 +94,18 @@ export function strandedHolds(
 }
 
 /**
- * Why the allocation may not be spent now. [GRANT-3] A member's log may still have holds of ours
- * that this log has lost. [DELIVER-8] The witnesses cannot be asked for cosignatures yet.
+ * Returns why the allocation cannot be spent now. [GRANT-3] A member's log may contain holds that
+ * the local log has lost. [DELIVER-8] Cosignatures cannot be requested from witnesses yet.
  */
 export function restOfAllocations(turn: Turn, grant: GrantRecord | undefined): string | undefined {
   const site = grant && unclosedMember(turn.view)
   if (grant && site !== undefined && !isOfPresentEpoch(turn.view, grant)) {
     return (
-      `our ledger begins anew, and ${site} has not agreed yet: allocations from before rest ` +
-      `until then; ${grant.authority} can grant a new one`
+      `this site started a new epoch that ${site} has not confirmed yet; earlier allocations ` +
+      `are suspended until it does, but ${grant.authority} can grant a new one`
     )
   }
   return (
-    whyNoPublicStatements(turn) && 'this node has just started: allocations are spent in a moment'
+    whyNoPublicStatements(turn) && 'the daemon has just started; allocations will be usable shortly'
   )
 }

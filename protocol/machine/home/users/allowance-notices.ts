@@ -1,6 +1,6 @@
-// Tells owners once that an allowance which pays for their jobs is nearly spent [ALLOW-7].
+// Notifies owners once when the allowance that pays for their jobs is nearly spent [ALLOW-7].
 //
-// Invariant: one message for a person, an allowance and a period, however many jobs they have.
+// Invariant: one notification per user, allowance and period, regardless of the number of jobs.
 
 import { monthOf } from '../../../base/months.ts'
 import { monthsOfPeriod } from '../../../rules/jobs/users/allowance.ts'
@@ -12,10 +12,10 @@ import { count, type Turn } from '../../model/turn.ts'
 import { allowanceFor } from './allowances.ts'
 import { noticeOf } from './owner-notice.ts'
 
-const toldMax = 10_000
+const notifiedMax = 10_000
 const everyRecord = (): boolean => true
 
-/** At each change of a job. */
+/** Runs on every change to a job. */
 export function noteAllowance(turn: Turn, job: Job): void {
   const { view, self, now } = turn
   if (!self.people || !view.get('jobOrders', job.id)?.changed.notify?.includes('budget')) return
@@ -27,14 +27,14 @@ export function noteAllowance(turn: Turn, job: Job): void {
     each = '',
   } = payer
   const until = monthsOfPeriod(period, now).at(-1)!
-  // Another allowance is told of anew.
+  // A changed allowance triggers a new notification.
   const which = `${until} ${gets} ${each}`
   const key = spendingKeys(payer, document.user).at(-1)!
   if (view.get('allowancesTold', key) === which) return
   const nearly = allowanceFor(turn, document)?.nearlySpent
   if (!nearly) return
-  forgetPast(turn)
-  const isFull = view.howMany('allowancesTold', everyRecord) >= toldMax
+  purgePastPeriods(turn)
+  const isFull = view.howMany('allowancesTold', everyRecord) >= notifiedMax
   if (isFull && view.get('allowancesTold', key) === undefined) return count(turn, 'notices_dropped')
   view.put('allowancesTold', key, which)
   const { budget, notify_to: to = '' } = document
@@ -44,8 +44,8 @@ export function noteAllowance(turn: Turn, job: Job): void {
   })
 }
 
-/** Those of periods that are over. */
-function forgetPast({ view, now }: Turn): void {
+/** Deletes the notification records of past periods. */
+function purgePastPeriods({ view, now }: Turn): void {
   const month = monthOf(now)
   for (const [key, which] of Array.from(view.entries('allowancesTold'))) {
     if (which < month) view.remove('allowancesTold', key)

@@ -1,5 +1,5 @@
-// Says what a job may still cost by the allowance that pays for it [ALLOW-2], and which jobs wait
-// for money [ALLOW-5] [ALLOW-6].
+// Computes how much a job may still spend from its allowance [ALLOW-2], and which jobs must wait
+// for funds [ALLOW-5] [ALLOW-6].
 
 import {
   clampMicrocredits,
@@ -32,7 +32,10 @@ import type { Turn } from '../../model/turn.ts'
 import { slicesOf } from './allocations.ts'
 import { hasWaiting } from './queues.ts'
 
-/** Undefined: nothing limits who pays for it. Without a user: of a project as a whole. */
+/**
+ * Returns the payer and its balance, or undefined if unlimited. Without a user, covers the entire
+ * project.
+ */
 export function allowanceFor(
   turn: SpendingReader,
   who: JobPayer,
@@ -45,8 +48,8 @@ export function allowanceFor(
   | undefined {
   const found = payerAt(turn, who)
   if (!found) return undefined
-  const { each, ...whole } = withTopups(turn, found)
-  const payer = who.user === '' || each === undefined ? whole : { ...whole, each }
+  const { each, ...shared } = withTopups(turn, found)
+  const payer = who.user === '' || each === undefined ? shared : { ...shared, each }
   const [all, own] = spendingKeys(payer, who.user).map((key) => spendingAt(turn, payer, key))
   const spent = clampMicrocredits(all!.spent + givenAway(turn, payer))
   const user = payer.isProject ? own : undefined
@@ -55,12 +58,12 @@ export function allowanceFor(
   return { payer, standing: standingOf(payer, sums, user), nearlySpent }
 }
 
-/** Sorts by month. */
+/** Returns a key that sorts by month. */
 export function topupKey({ name, isProject }: Payer, month: string): string {
   return `${month}/${isProject ? 'project' : 'user'}/${name}`
 }
 
-/** [ALLOW-9] */
+/** [ALLOW-9] Adds the top-ups of the current period to the allowance. */
 function withTopups({ view, now }: SpendingReader, payer: Payer): Payer {
   const gets = monthsOfPeriod(payer.allowance.period, now).reduce<bigint>(
     (sum, month) => sum + (view.get('topups', topupKey(payer, month)) ?? 0n),
@@ -69,7 +72,10 @@ function withTopups({ view, now }: SpendingReader, payer: Payer): Payer {
   return { ...payer, allowance: { ...payer.allowance, gets: clampMicrocredits(gets) } }
 }
 
-/** [SLICE-3] What other homes got of a project's allowance in this period counts as spent. */
+/**
+ * [SLICE-3] Returns the part of a project's allowance granted to other homes in this period, which
+ * counts as spent.
+ */
 export function givenAway(
   { view, self, now }: SpendingReader,
   { name, isProject, allowance }: Payer,
@@ -81,15 +87,16 @@ export function givenAway(
     .reduce((sum, { amount }) => sum + amount, 0n)
 }
 
-/** The job's own budget, or what is left of the allowance that pays for it, if that is less. */
+/** Returns the smaller of the job's budget and the remaining allowance. */
 export function withinAllowance(turn: Turn, who: JobPayer, budget: bigint): Microcredits {
   const left = allowanceFor(turn, who)?.standing.left
   return microcredits(left !== undefined && left < budget ? left : budget)
 }
 
 /**
- * [ALLOW-5] Why a round has placed nothing: the allowance, and not the job's own budget, covers
- * none of its tasks. `taskCap`: of the cheapest bid; absent: tasks were too dear to ask for bids.
+ * [ALLOW-5] Returns a job note if the allowance, rather than the job's budget, covers none of its
+ * tasks. `taskCap` is that of the cheapest bid, and is absent if tasks were too expensive to call
+ * for bids.
  */
 export function whyNoAllowance(turn: Turn, job: Job, taskCap?: bigint): string | undefined {
   const document = documentNow(turn.view, job.id)
@@ -99,27 +106,27 @@ export function whyNoAllowance(turn: Turn, job: Job, taskCap?: bigint): string |
     return undefined
   }
   if (taskCap !== undefined && left >= taskCap) return undefined
-  // All of it is there and covers no task, so no later period will.
-  const most = mostOf(found.payer)
-  if (most === undefined || left >= most) return undefined
+  // Even the full allowance covers no task, so no later period will.
+  const limit = limitOf(found.payer)
+  if (limit === undefined || left >= limit) return undefined
   const last = monthsOfPeriod(found.payer.allowance.period, turn.now).at(-1)!
   const cost =
     taskCap === undefined
-      ? ', and a task may cost more'
-      : `, a task may cost ${formatCredits(taskCap)}`
+      ? ', but a task may cost more'
+      : `, but a task may cost ${formatCredits(taskCap)}`
   return `${found.payer.name} has ${formatCredits(left)} left until the end of ${last}${cost}`
 }
 
-/** Why the allowance cannot pay for a task even after all running tasks have ended. */
+/** Returns why the allowance cannot pay for a task even after all running tasks have finished. */
 export function allowanceObstacle(
   turn: Turn,
   who: JobPayer,
   taskCap: bigint,
 ): Obstacle | undefined {
   const { payer, standing } = allowanceFor(turn, who) ?? {}
-  const most = payer && mostOf(payer)
-  if (!payer || most === undefined || standing?.left === undefined) return undefined
-  if (taskCap <= most && taskCap <= standing.left + standing.held) return undefined
+  const limit = payer && limitOf(payer)
+  if (!payer || limit === undefined || standing?.left === undefined) return undefined
+  if (taskCap <= limit && taskCap <= standing.left + standing.held) return undefined
   const {
     name,
     isProject,
@@ -127,29 +134,31 @@ export function allowanceObstacle(
     allowance: { period },
   } = payer
   const has =
-    taskCap > most
-      ? `${isProject && most === each ? 'has for one person' : 'gets'} ${formatCredits(most)} ` +
-        `a ${period}`
+    taskCap > limit
+      ? `${isProject && limit === each ? 'allows each user' : 'is allowed'} ` +
+        `${formatCredits(limit)} per ${period}`
       : `has ${formatCredits(standing.left)} left until the end of ` +
         monthsOfPeriod(period, turn.now).at(-1)!
   return {
     reason: 'allowance',
     detail: `needs up to ${formatCredits(taskCap)} for one task; ${name} ${has}`,
-    advice: `request less walltime or fewer cores${isProject ? '' : ', or name a project'}`,
+    advice: `request less walltime or fewer cores${isProject ? '' : ', or specify a project'}`,
   }
 }
 
-/** The most that one task may cost in a period in which nothing is spent yet. */
+/** Returns the maximum cost of one task in a period in which nothing has been spent yet. */
 export function wholeAllowance(turn: Turn, who: JobPayer): Microcredits | undefined {
   const payer = allowanceFor(turn, who)?.payer
-  return payer && mostOf(payer)
+  return payer && limitOf(payer)
 }
 
-function mostOf(payer: Payer): Microcredits | undefined {
+function limitOf(payer: Payer): Microcredits | undefined {
   return standingOf(payer, { spent: zeroMicrocredits, held: zeroMicrocredits }).left
 }
 
-/** [ALLOW-6] A job that waits and goes before this one, because this one's allowance is spent. */
+/**
+ * [ALLOW-6] Returns a pending job that takes priority because this job's allowance is exhausted.
+ */
 export function goesBeforeSlow(
   turn: Turn,
   job: Job,

@@ -1,7 +1,7 @@
 // Erases a user's personal data at the home [NAME-9]: deletes the user's jobs, and replaces the
-// name in usage records and keys by a pseudonym.
+// name in usage records and keys with a pseudonym.
 //
-// Invariant: every sum of usage and money stays the same. The ledger names no user.
+// Invariant: all usage and cost totals stay the same. The ledger contains no user names.
 
 import { sha256Hex } from '../../../base/crypto.ts'
 import { countSpending } from '../../ledger/spending.ts'
@@ -27,7 +27,7 @@ export function eraseUser(turn: Turn, { request, user, pseudonym }: Erasure): vo
     return answer(turn, request, { kind: 'refused', code: 'not_found', detail })
   }
   for (const job of jobs) {
-    const why = whyKept(turn, job)
+    const why = whyRetained(turn, job)
     if (why === undefined) continue
     return answer(turn, request, { kind: 'refused', code: 'state', detail: `job ${job.id} ${why}` })
   }
@@ -67,18 +67,21 @@ export function eraseUser(turn: Turn, { request, user, pseudonym }: Erasure): vo
   answer(turn, request, { kind: 'done', detail })
 }
 
-function whyKept(turn: Turn, job: Job): string | undefined {
+function whyRetained(turn: Turn, job: Job): string | undefined {
   if (job.state.kind !== 'ended') {
-    return `is still open; run gridnode people forget --cancel ${job.user}, and wait for its end`
+    return `is still active; run gridnode users remove --cancel ${job.user} and wait for it to end`
   }
   const isUnsettled = job.contracts.some(
     (contract) => (turn.view.get('homeContracts', contract)?.tranches.length ?? 0) > 0,
   )
   if (isUnsettled) return 'is not settled with its host yet; see gridnode status for that job'
-  return isWaitedFor(turn, job.id) ? 'is a dependency of an open job; retry later' : undefined
+  return isWaitedFor(turn, job.id) ? 'is a dependency of an active job; try again later' : undefined
 }
 
-/** A key is `month/hash of the group[/job]`. A new user of the name must get separate records. */
+/**
+ * A key is `month/hash of the group[/job]`. A new user with the same name must get separate
+ * records.
+ */
 function rekeyed(key: string, pseudonym: string): string {
   const [month, group, ...job] = key.split('/')
   return [month, sha256Hex(`${pseudonym} ${group}`).slice(0, 32), ...job].join('/')

@@ -1,8 +1,8 @@
-// Notes what a job's owner wants to be told of: the start, the first failed task, the end, a budget
-// that is nearly spent, an hour in which no task found a place. Each stays in its table until the
-// shell has told it, or has given it up.
+// Queues the notifications that a job's owner has requested: start, first failed task, end, budget
+// nearly spent, and an hour without placement. Each stays in its table until the daemon has
+// delivered or abandoned it.
 //
-// Invariant: one message for a job and a kind, however many tasks it has.
+// Invariant: one notification per job and kind, regardless of the number of tasks.
 
 import type { JobId } from '../../../base/ids.ts'
 import { rangesSize } from '../../../base/ranges.ts'
@@ -14,13 +14,13 @@ import { checkWalltime } from '../walltime-notices.ts'
 import { isDue, note, noteOnce } from './owner-notice.ts'
 
 const stuckMs = 3_600_000
-const againMs = 10_000
+const retryMs = 10_000
 
-/** [JOB-14] At each change of a job. */
+/** [JOB-14] Runs on every change to a job. */
 export function noteJobChange(turn: Turn, before: Job, after: Job): void {
   if (after.state.kind === 'ended') setTimer(turn, `walltime/${after.id}`, undefined)
-  const wanted = turn.view.get('jobOrders', after.id)?.changed.notify
-  if (!wanted || wanted.length === 0) return
+  const requested = turn.view.get('jobOrders', after.id)?.changed.notify
+  if (!requested || requested.length === 0) return
   const { budget } = documentNow(turn.view, after.id)!
   const isNearlySpent = ({ spent }: Job): boolean => budget > 0n && spent * 10n >= budget * 9n
   if (before.failed === 0 && after.failed > 0) note(turn, 'fail', after)
@@ -33,26 +33,26 @@ export function noteJobChange(turn: Turn, before: Job, after: Job): void {
 }
 
 /**
- * Whether the job ended without a failed task, but with tasks that its owner did not cancel and
- * that never finished: they missed a deadline, or their dependency cannot be satisfied.
+ * Returns whether the job ended with no failed task but with unfinished tasks that its owner did
+ * not cancel, because they missed a deadline or their dependency cannot be satisfied.
  */
 function isAborted({ view }: Turn, { id, failed, cancelled, state }: Job): boolean {
   if (failed > 0 || state.kind !== 'ended') return false
   return state.how === 'expired' || cancelled > rangesSize(view.get('jobOrders', id)?.dropped ?? [])
 }
 
-/** A host has killed a task of the job at its walltime. */
+/** Notifies the owner that a host killed a task at its walltime limit. */
 export function noteTimeout(turn: Turn, id: JobId): void {
   noteOnce(turn, 'walltime-100', id)
 }
 
-/** A task of the job runs, or has run. */
+/** Notifies the owner that a task of the job has started. */
 export function noteJobStart(turn: Turn, id: JobId): void {
   noteOnce(turn, 'start', id)
   if (turn.view.get('timers', `walltime/${id}`) === undefined) checkWalltime(turn, id)
 }
 
-/** The hour begins when tasks may be placed and none is at a site. It ends when one is placed. */
+/** Runs the one-hour timer while tasks are eligible but none is at a site. Placement cancels it. */
 function watchPlacing(turn: Turn, job: Job): void {
   const name = `stuck/${job.id}` as const
   if (!isIdle(job)) return setTimer(turn, name, undefined)
@@ -71,7 +71,7 @@ export function onStuckDue(turn: Turn, id: JobId): void {
   const job = turn.view.get('jobs', id)
   if (!job || !isIdle(job)) return
   const auction = turn.view.get('auctions', auctionKey(id, job.round))
-  // Its result is the reason that the owner wants to read.
-  if (auction?.closedEpochMs === 0) return setTimer(turn, `stuck/${id}`, turn.now + againMs)
+  // Wait for the running round, whose result is the reason to report.
+  if (auction?.closedEpochMs === 0) return setTimer(turn, `stuck/${id}`, turn.now + retryMs)
   noteOnce(turn, 'stuck', id)
 }

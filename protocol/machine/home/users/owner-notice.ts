@@ -14,17 +14,17 @@ import type { JobNotice } from '../../model/notice-records.ts'
 import { taskKey } from '../../model/tables.ts'
 import type { Turn } from '../../model/turn.ts'
 
-/** Whether the owner requested this kind and has not received it yet. */
+/** Returns whether the owner requested this kind and has not received it yet. */
 export function isDue(turn: Turn, kind: NoticeKind, id: JobId): boolean {
-  const orders = turn.view.get('jobOrders', id)
-  return orders?.changed.notify?.includes(kind) === true && !orders.noticed?.includes(kind)
+  const control = turn.view.get('jobOrders', id)
+  return control?.changed.notify?.includes(kind) === true && !control.noticed?.includes(kind)
 }
 
 export function noteOnce(turn: Turn, kind: NoticeKind, id: JobId): void {
   const job = turn.view.get('jobs', id)
   if (!job || !isDue(turn, kind, id)) return
-  const orders = turn.view.get('jobOrders', id)!
-  turn.view.put('jobOrders', id, { ...orders, noticed: [...(orders.noticed ?? []), kind] })
+  const control = turn.view.get('jobOrders', id)!
+  turn.view.put('jobOrders', id, { ...control, noticed: [...(control.noticed ?? []), kind] })
   note(turn, kind, job)
 }
 

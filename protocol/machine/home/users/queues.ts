@@ -1,8 +1,8 @@
-// Applies the home's queues to jobs: whether a queue takes a job, whether the job may be placed
-// now, and which job goes first. Without queues in the config nothing is limited.
+// Applies the home's queues to jobs: admission, whether a job may be placed now, and priority
+// order. If no queues are configured, nothing is limited.
 //
-// Invariant: `queueUse` counts open jobs, and their tasks that hosts have, by queue and by user. It
-// changes with every job and is counted again after a start.
+// Invariant: `queueUse` counts open jobs and their placed tasks, by queue and by user. It is
+// updated with every job change and recomputed at startup.
 
 import { compareBytes, type JobId } from '../../../base/ids.ts'
 import { limits } from '../../../base/limits.ts'
@@ -30,7 +30,7 @@ import type { Job } from '../../model/home-records.ts'
 import { auctionKey, type CoreTables } from '../../model/tables.ts'
 import type { Turn } from '../../model/turn.ts'
 
-const everything: QueueRoom = { tasks: limits.tasksPerJob, why: '' }
+const unlimited: QueueRoom = { tasks: limits.tasksPerJob, why: '' }
 
 function allKey(queue: string): string {
   return `${queue}/`
@@ -40,7 +40,7 @@ function userKey(queue: string, user: string): string {
   return `${queue}/${user}`
 }
 
-/** Why the queue refuses a job; undefined: it takes it. */
+/** Returns why the queue rejects a job, or undefined if it accepts it. */
 export function queueRefusal(
   turn: Turn,
   document: JobDocument,
@@ -49,19 +49,19 @@ export function queueRefusal(
   const rules = turn.self.queues
   if (!rules) return undefined
   const name = document.queue ?? rules.byDefault
-  const taken = admitted(rules, document, {
+  const admission = admitted(rules, document, {
     tasks,
     all: useOf(turn, allKey(name)),
     user: useOf(turn, userKey(name, document.user)),
   })
-  return taken.ok ? undefined : taken.refusal
+  return admission.ok ? undefined : admission.refusal
 }
 
 function useOf({ view }: Turn, key: string): QueueUse {
   return view.get('queueUse', key) ?? noUse
 }
 
-/** Counts a change of a job; `before` is undefined for a new job, `after` for one that is gone. */
+/** Accounts for a job change. `before` is undefined for a new job, `after` for a deleted one. */
 export function countJob(turn: Turn, before: Job | undefined, after: Job | undefined): void {
   const { view, self } = turn
   const job = after ?? before
@@ -84,36 +84,38 @@ function weightOf(job: Job | undefined): QueueUse {
   return { jobs: 1, tasks: job.total - job.done - job.failed - job.cancelled - idle }
 }
 
-/** After a start, after a change of the queues, and when a job has moved to another queue. */
+/**
+ * Recomputes queue usage after startup, a queue reconfiguration or a job's move to another queue.
+ */
 export function countQueues(turn: Turn): void {
   const { view } = turn
   for (const [key] of Array.from(view.entries('queueUse'))) view.remove('queueUse', key)
   for (const [, job] of view.entries('jobs')) countJob(turn, undefined, job)
 }
 
-/** [QUEUE-5] [QUEUE-7] How many more tasks of a job may be placed now, and why not. */
+/** [QUEUE-5] [QUEUE-7] Returns how many more tasks of a job may be placed now, or why none may. */
 export function queueRoom(
   turn: Turn,
   job: Job,
   urgent: Job | undefined = urgentJob(turn),
 ): QueueRoom {
   const rules = turn.self.queues
-  if (!rules) return everything
+  if (!rules) return unlimited
   const document = documentNow(turn.view, job.id)
   const queue = queueOf(rules, { queue: document?.queue })
   if (!queue) {
-    const why = `queue ${document?.queue} is not there any more`
+    const why = `queue ${document?.queue} no longer exists`
     return { tasks: 0, why, wait: { reason: 'queue_removed' } }
   }
   const base = basePoints(rules, queue, job.user)
   if (urgent && urgent.id !== job.id && base < rules.urgent) {
     const wait = { reason: 'priority', jobs: [urgent.id] } as const
-    return { tasks: 0, why: `job ${urgent.id} is urgent and goes first`, wait }
+    return { tasks: 0, why: `urgent job ${urgent.id} has higher priority`, wait }
   }
-  return ownRoom(turn, rules, queue, job.user)
+  return ownCapacity(turn, rules, queue, job.user)
 }
 
-function ownRoom(turn: Turn, rules: QueueRules, queue: QueueRule, user: string): QueueRoom {
+function ownCapacity(turn: Turn, rules: QueueRules, queue: QueueRule, user: string): QueueRoom {
   return roomIn(
     rules,
     queue,
@@ -131,8 +133,8 @@ export function hasWaiting({ state, waiting }: Job): boolean {
 }
 
 /**
- * An urgent job that waits and has room in its own queue. Not one that has waited for too long: it
- * would hold all other jobs back until its queue opens.
+ * Returns a pending urgent job with capacity in its own queue. A job that has waited too long is
+ * skipped, because it would block all other jobs until its queue opens.
  */
 function urgentJob(turn: Turn): Job | undefined {
   const rules = turn.self.queues
@@ -142,12 +144,12 @@ function urgentJob(turn: Turn): Job | undefined {
     const queue = queueOf(rules, { queue: documentNow(turn.view, job.id)?.queue })
     if (!queue || basePoints(rules, queue, job.user) < rules.urgent) continue
     if (isTooLarge(turn, job)) continue
-    if (ownRoom(turn, rules, queue, job.user).tasks > 0) return job
+    if (ownCapacity(turn, rules, queue, job.user).tasks > 0) return job
   }
   return undefined
 }
 
-/** [QUEUE-7] Whether all sites of the last round lack what one task of the job needs. */
+/** [QUEUE-7] Returns whether every site in the last round lacks the resources for one task. */
 function isTooLarge({ view }: Turn, job: Job): boolean {
   const round = view.get('auctions', auctionKey(job.id, job.round))
   if (!round || round.closedEpochMs === 0) return false
@@ -157,10 +159,10 @@ function isTooLarge({ view }: Turn, job: Job): boolean {
       entry.kind === 'unfit' || entry.kind === 'refused' ? entry.reason : entry.kind,
     ),
   ]
-  return reasons.length > 0 && reasons.every((reason) => lackedForGood.has(reason))
+  return reasons.length > 0 && reasons.every((reason) => permanentReasons.has(reason))
 }
 
-const lackedForGood: ReadonlySet<string> = new Set([
+const permanentReasons: ReadonlySet<string> = new Set([
   'placement',
   'cores',
   'memory',
@@ -172,7 +174,7 @@ const lackedForGood: ReadonlySet<string> = new Set([
   'account',
 ])
 
-/** [QUEUE-8] A better job that waits for the same room, and has not failed to be placed. */
+/** [QUEUE-8] Returns a higher-priority job in the same queue that has not failed placement. */
 export function goesFirst(turn: Turn, job: Job): Job | undefined {
   const rules = turn.self.queues
   const queue = rules && queueOf(rules, { queue: documentNow(turn.view, job.id)?.queue })
@@ -188,27 +190,27 @@ export function goesFirst(turn: Turn, job: Job): Job | undefined {
   return first && first.id !== job.id ? first : undefined
 }
 
-/** All that the order of jobs depends on. */
+/** The inputs that determine job order. */
 interface Ordering {
   readonly view: View<CoreTables>
   readonly self: Pick<Turn['self'], 'queues'>
   readonly now: number
 }
 
-/** [QUEUE-6] Sorts jobs, the best first; without queues the oldest first. */
+/** [QUEUE-6] Sorts jobs by descending priority, or oldest first if there are no queues. */
 export function inOrder(turn: Ordering, jobs: readonly Job[]): Job[] {
   return [...jobs].sort(orderOf(turn, jobs))
 }
 
-/** The first `most` of that order. Few of thousands are found without sorting them all. */
-export function firstOf(turn: Ordering, jobs: readonly Job[], most: number): Job[] {
+/** Returns the first `limit` jobs in that order, without sorting the entire list. */
+export function firstOf(turn: Ordering, jobs: readonly Job[], limit: number): Job[] {
   const order = orderOf(turn, jobs)
   const first: Job[] = []
   for (const job of jobs) {
-    if (first.length === most && order(first.at(-1)!, job) <= 0) continue
+    if (first.length === limit && order(first.at(-1)!, job) <= 0) continue
     const after = first.findIndex((known) => order(job, known) < 0)
     first.splice(after < 0 ? first.length : after, 0, job)
-    if (first.length > most) first.pop()
+    if (first.length > limit) first.pop()
   }
   return first
 }
@@ -223,7 +225,7 @@ function orderOf(turn: Ordering, jobs: readonly Job[]): (a: Job, b: Job) => numb
     worthOf(b) - worthOf(a) || a.submittedEpochMs - b.submittedEpochMs || compareBytes(a.id, b.id)
 }
 
-/** The points of each job; none without queues, and for a job whose queue is gone. */
+/** Returns the priority points of each job. Jobs without an existing queue have no entry. */
 export function standings(turn: Ordering, jobs: readonly Job[]): ReadonlyMap<JobId, PointParts> {
   const rules = turn.self.queues
   const all = new Map<JobId, PointParts>()
@@ -251,19 +253,20 @@ function usedPermilleOf({ view, now }: Ordering, rules: QueueRules): (user: stri
   return (user) => (all === 0 ? 0 : Math.floor(((shares.get(user) ?? 0) * 1_000) / all))
 }
 
-const usersRemembered = 10_000
+const usersTrackedMax = 10_000
 
-/** Adds the use of a task that has ended, at any host, to its user's recent use. */
+/** Adds the usage of a finished task, at any host, to its user's recent usage. */
 export function noteUsed(turn: Turn, user: string, coreSeconds: number): void {
   const rules = turn.self.queues
   if (!rules || coreSeconds <= 0) return
   const known = turn.view.get('used', user)
-  if (!known && [...turn.view.entries('used')].length >= usersRemembered) forgetFaded(turn, rules)
+  if (!known && [...turn.view.entries('used')].length >= usersTrackedMax)
+    evictLeastUsed(turn, rules)
   const before = known ? faded(known, turn.now, rules.fairHalfLifeSeconds) : 0
   turn.view.put('used', user, { coreSeconds: before + coreSeconds, atEpochMs: turn.now })
 }
 
-function forgetFaded({ view, now }: Turn, rules: QueueRules): void {
+function evictLeastUsed({ view, now }: Turn, rules: QueueRules): void {
   let least: { user: string; left: number } | undefined
   for (const [user, used] of view.entries('used')) {
     const left = faded(used, now, rules.fairHalfLifeSeconds)
