@@ -1,6 +1,6 @@
-// Chooses the local account that a job's tasks run under. It is chosen with the bid, and kept while
-// a bid, a contract or a tranche of the owner is remembered. So an account of the pool has one
-// owner at a time.
+// Selects the local account that a job's tasks run under. The account is selected with the bid and
+// stays assigned while the owner has a bid, contract or tranche on record, so a pool account has
+// one owner at a time.
 
 import type { SiteName } from '../../base/ids.ts'
 import { ok, refuse, type Outcome } from '../../base/outcome.ts'
@@ -11,7 +11,7 @@ import type { Turn } from '../model/turn.ts'
 
 type NoAccount = { readonly reason: 'account'; readonly detail: string }
 
-/** [ACCOUNT-1] Undefined where everything runs under the node's own account. */
+/** [ACCOUNT-1] Yields undefined if all tasks run under the daemon's own account. */
 export function accountOf(
   turn: Turn,
   home: SiteName,
@@ -22,7 +22,7 @@ export function accountOf(
   if (unsafe !== undefined) return refuse({ reason: 'account', detail: unsafe })
   if (!rules || rules.map.length === 0) return ok(undefined)
   if (!named) {
-    const detail = 'tasks run under accounts of their owners here, and the call names nobody'
+    const detail = 'this site runs tasks under per-owner accounts, but the call names no owner'
     return refuse({ reason: 'account', detail })
   }
   const owner = { home, ...named }
@@ -40,7 +40,7 @@ function* chosen({ view, now }: Turn): Iterable<ChosenAccount> {
   for (const [, bid] of view.entries('openBids')) {
     if (bid.account && bid.expiresEpochMs > now) yield bid.account
   }
-  // A contract is remembered as long as one of its tranches is.
+  // A contract is retained as long as any of its tranches is.
   for (const [, { account }] of view.entries('hostContracts')) if (account) yield account
 }
 
@@ -48,7 +48,7 @@ function isSame(one: Owner, other: Owner): boolean {
   return one.home === other.home && one.user === other.user
 }
 
-/** Whether the job belongs to the owner for whom the account was chosen. */
+/** Returns whether the job belongs to the owner for whom the account was selected. */
 export function isOwners(
   account: ChosenAccount | undefined,
   job: { readonly user: string; readonly project?: string },

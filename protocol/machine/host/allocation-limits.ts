@@ -7,20 +7,20 @@ import { isFrozen } from '../ledger/evidence.ts'
 import type { SpendingReader } from '../ledger/spending.ts'
 import type { Turn } from '../model/turn.ts'
 
-/** Accepted work on the authority's allocations, less its payments. */
+/** Returns the accepted work on the authority's allocations, less its payments. */
 export function owedByAuthority(
   { view, self }: Pick<SpendingReader, 'view' | 'self'>,
   authority: SiteName,
 ): bigint {
   let spent = 0n
   for (const [, grant] of view.entries('ledgerGrants')) {
-    // For allocations of other homes this log has only the holds at this site.
+    // For allocations of other homes, the local log contains only the holds at this site.
     if (grant.authority === authority && grant.grantee !== self.site) spent += grant.spent
   }
   return spent - (view.get('ledgerAllocationsPaid', authority) ?? 0n)
 }
 
-/** How much more this host accepts on an allocation, and why. Undefined: it sets no limit. */
+/** Returns how much more this host accepts on an allocation and why, or undefined if unlimited. */
 export function authorityRoom(
   turn: Turn,
   grant: Sid,
@@ -33,10 +33,10 @@ export function authorityRoom(
     return { left: 0n, detail: `${self.site} accepts no allocations of ${authority}` }
   }
   const used = owedByAuthority(turn, authority) + heldFor(turn, authority)
-  const [most, open] = [limit, used].map((amount) => formatCredits(clampMicrocredits(amount)))
+  const [max, open] = [limit, used].map((amount) => formatCredits(clampMicrocredits(amount)))
   const detail =
-    `${self.site} accepts allocations of ${authority} up to ${most}, of which ` +
-    `${open} are held or unpaid`
+    `${self.site} accepts allocations of ${authority} up to ${max}, of which ${open} is ` +
+    'reserved or unpaid'
   return { left: limit > used ? limit - used : 0n, detail }
 }
 
@@ -49,7 +49,7 @@ function limitOf(turn: Turn, authority: SiteName): bigint | undefined {
   return allocations?.get(authority) ?? allocations?.get('*') ?? wantedLimit(turn, authority).limit
 }
 
-/** Holds that are only asked do not count: each is checked when it is answered. */
+/** Holds that are only requested do not count, because each is checked when it is answered. */
 function heldFor({ view, self }: Turn, authority: SiteName): bigint {
   let held = 0n
   for (const [, hold] of view.entries('ledgerHolds')) {

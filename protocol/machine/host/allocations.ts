@@ -1,6 +1,6 @@
-// Answers holds that an allocation pays for. Only the home's whole log shows that the allocation
-// was not spent elsewhere. So the host waits for a proof of the hold, and replays that log, before
-// it issues `held`.
+// Responds to credit holds that are paid from an allocation. Only the home's complete log shows
+// that the allocation was not spent elsewhere, so the host waits for a proof of the hold and
+// replays that log before it issues `held`.
 
 import { openCosignatures, quorumTime } from '../../base/cosignature.ts'
 import { fromHex, toHex } from '../../base/crypto.ts'
@@ -31,10 +31,12 @@ import type { CoreTables } from '../model/tables.ts'
 import { change, count, setTimer, type Turn } from '../model/turn.ts'
 import { answerHold, closeIfOver, decline } from './contracts.ts'
 
-/** The home waits no longer for the answer to its award. */
+/** The home waits no longer than this for a response to its award. */
 const proofMsMax = 60_000
 
-/** Answers a hold at once, unless an allocation pays for it: then the hold waits for its proof. */
+/**
+ * Responds to a hold immediately, unless it is paid from an allocation and must await its proof.
+ */
 export function onHold(turn: Turn, logged: Logged<PairStatement>, hold: StatementOf<'hold'>): void {
   const contract = contractIdOf(hold.contract)
   if (hold.grant === '' || !turn.view.get('hostContracts', contract)) {
@@ -50,7 +52,7 @@ export function onHold(turn: Turn, logged: Logged<PairStatement>, hold: Statemen
   setTimer(turn, `check/${sid}`, turn.now + proofMsMax)
 }
 
-/** [GRANT-2] First half: the hold is in a head that a quorum of witnesses has cosigned. */
+/** [GRANT-2] Step one: verifies that the hold is in a head cosigned by a quorum of witnesses. */
 export function onHoldProof(turn: Turn, from: SiteName, message: MessageOf<'hold_proof'>): void {
   const { view } = turn
   const check = view.get('holdChecks', message.hold)
@@ -74,8 +76,8 @@ export function onHoldProof(turn: Turn, from: SiteName, message: MessageOf<'hold
   if (policy.quorum === 0 || !quorumTime(cosigned, { witnesses: verifiers, quorum }).met) {
     return count(turn, 'hold_proof_without_quorum')
   }
-  // [GRANT-3] After a new epoch the home's log may lack what it had spent. The hosts that know of
-  //   it have closed the sequence of before.
+  // [GRANT-3] After a new epoch, the home's log may be missing past spending. The hosts that know
+  // about that spending have closed the previous sequence.
   const grant = view.get('ledgerGrants', view.get('ledgerHolds', message.hold)?.grant ?? '')
   const isComplete = member.epoch === 1 || (grant !== undefined && isOfPresentEpoch(view, grant))
   const closedBy = isComplete
@@ -105,7 +107,7 @@ function currentWitness(view: View<CoreTables>, site: SiteName): Verifier | unde
     : undefined
 }
 
-/** [GRANT-2] Second half: the home's log was replayed, and covers the hold or does not. */
+/** [GRANT-2] Step two: handles the result of replaying the home's log. */
 export function onPayerReplayed(turn: Turn, event: EventOf<'payerReplayed'>): void {
   const { view } = turn
   const check = view.get('holdChecks', event.hold)
@@ -131,7 +133,7 @@ function answerChecked(
   answerHold(turn, { sid: event.hold, note, statement, index }, statement)
 }
 
-/** Counts holds that wait for proof as tranches, so that their contract is remembered. */
+/** Counts holds that await a proof as tranches, so that their contract is retained. */
 function countAwaited(turn: Turn, id: ContractId, more: number): void {
   const contract = turn.view.get('hostContracts', id)
   if (!contract) return
@@ -143,7 +145,7 @@ function checked(turn: Turn, hold: Sid, contract: ContractId): void {
   countAwaited(turn, contract, -1)
 }
 
-/** No proof or no replay in time: declines, so that the home can try another site. */
+/** Declines a hold whose proof or replay has timed out, so that the home can try another site. */
 export function onCheckDue(turn: Turn, hold: Sid): void {
   const check = turn.view.get('holdChecks', hold)
   if (!check) return
@@ -151,11 +153,11 @@ export function onCheckDue(turn: Turn, hold: Sid): void {
   if (turn.view.get('ledgerHolds', hold)?.state === 'asked') {
     decline(turn, check.home, hold, 'grant')
   }
-  // Perhaps only this hold kept the contract open.
+  // This hold may have been all that kept the contract open.
   closeIfOver(turn, check.contract)
 }
 
-/** After a start: replays that were running are lost, so the homes have to prove again. */
+/** Runs at startup. Replays in progress are lost, so the homes must send their proofs again. */
 export function resumeChecks(turn: Turn): void {
   for (const [hold] of Array.from(turn.view.entries('holdChecks'))) {
     change(turn, 'holdChecks', hold, { size: 0 })

@@ -1,6 +1,6 @@
-// Asks the site's own program for the price of a call. The question ends with its answer or with
-// its deadline; bids.ts goes on from there. After a crash nobody asks again: the home's window ends
-// by itself.
+// Queries the site's pricing program for the price of a call. A query ends with a response or a
+// timeout, and bids.ts continues from there. Queries are not repeated after a crash: the home's
+// bidding window simply closes.
 
 import { zeroMicrocredits } from '../../base/units.ts'
 import { creditLimit, exposure } from '../../rules/ledger/ledger.ts'
@@ -15,17 +15,19 @@ import { capacityIn, coresLeft } from './capacity.ts'
 import { payerStandingOf } from './payment-history.ts'
 import { askedFor, loadFactor, type AskedPrice } from './prices.ts'
 
-/** [BIDDER-4] Of one home, a part of them: no member can keep the program from the others. */
-const questionsMax = 100
-const questionsPerHomeMax = 25
-/** [BIDDER-2] */
-const answerMsMax = 2_000
+/**
+ * [BIDDER-4] Limits on open queries. The per-home limit keeps one member from starving the others.
+ */
+const queriesMax = 100
+const queriesPerHomeMax = 25
+/** [BIDDER-2] Maximum time to wait for the program's response. */
+const responseMsMax = 2_000
 
 export function answerMsFor({ window_ms }: Announcement): number {
-  return Math.min(answerMsMax, Math.max(1, Math.floor(window_ms / 2)))
+  return Math.min(responseMsMax, Math.max(1, Math.floor(window_ms / 2)))
 }
 
-/** False when too many questions are open. */
+/** Sends a query to the pricing program. Returns false if too many queries are open. */
 export function askBidder(
   turn: Turn,
   call: Announcement,
@@ -34,12 +36,12 @@ export function askBidder(
   const { view, self, now } = turn
   const { home } = call
   const open = [...view.entries('openQuestions')]
-  const ofHome = open.filter(([, question]) => question.home === home)
-  if (open.length >= questionsMax || ofHome.length >= questionsPerHomeMax) return false
+  const ofHome = open.filter(([, query]) => query.home === home)
+  if (open.length >= queriesMax || ofHome.length >= queriesPerHomeMax) return false
   const key = openBidKey(home, call.auction)
-  const answerMs = answerMsFor(call)
+  const responseMs = answerMsFor(call)
   view.put('openQuestions', key, { home, call })
-  setTimer(turn, `bidder/${key}`, now + answerMs)
+  setTimer(turn, `bidder/${key}`, now + responseMs)
   const about = {
     home,
     tasks: call.tasks,
@@ -52,7 +54,7 @@ export function askBidder(
     owes: exposure(view, self.site, home),
     mayOwe: creditLimit(view, self.site, home),
     reputation: payerStandingOf(turn, home),
-    answerMs,
+    answerMs: responseMs,
   }
   turn.effects.push({ kind: 'askBidder', question: key, about })
   return true
@@ -70,19 +72,19 @@ function siteNow(turn: Turn, { row, rates }: AskedPrice) {
   }
 }
 
-/** The question about the price in our offer. */
+/** Key of the query for the price in the local offer. */
 export const offerQuestion = 'offer'
-const offerAskedMs = 30_000
+const offerQueryIntervalMs = 30_000
 
 /**
- * [BIDDER-5] Homes rule sites out by their offers. The program is asked for a small task of a site
- * without a name, so that one that knows only calls can answer, too.
+ * [BIDDER-5] Queries the price for the offer, by which homes exclude sites. The query describes a
+ * small task from an unnamed site, so that a program that handles only calls can respond.
  */
 export function askForOffer(turn: Turn): void {
   const { view, self, now } = turn
   const known = view.get('offerFactor', 'own')
   if (self.market.bidderFails === undefined || !view.get('capacity', 'own')) return
-  if (known && now < known.askedEpochMs + offerAskedMs) return
+  if (known && now < known.askedEpochMs + offerQueryIntervalMs) return
   view.put('offerFactor', 'own', { ...known, askedEpochMs: now })
   const about = {
     home: '',
@@ -96,15 +98,15 @@ export function askForOffer(turn: Turn): void {
     owes: zeroMicrocredits,
     mayOwe: zeroMicrocredits,
     reputation: 500,
-    answerMs: answerMsMax,
+    answerMs: responseMsMax,
   } as const
   turn.effects.push({ kind: 'askBidder', question: offerQuestion, about })
 }
 
-/** Anything but a factor leaves it to the load. */
-export function onOfferPriced({ view }: Turn, answer: BidderResponse): void {
+/** Any response other than a factor leaves the price to the load. */
+export function onOfferPriced({ view }: Turn, response: BidderResponse): void {
   const known = view.get('offerFactor', 'own')
-  const factorPermille = answer.kind === 'price' ? answer.factorPermille : undefined
+  const factorPermille = response.kind === 'price' ? response.factorPermille : undefined
   if (!known) return
   const { askedEpochMs } = known
   view.put('offerFactor', 'own', {
@@ -113,22 +115,22 @@ export function onOfferPriced({ view }: Turn, answer: BidderResponse): void {
   })
 }
 
-/** The factor of our offer, on prices with this maximum. */
-export function offeredFactor(turn: Turn, most: number): number {
+/** Returns the price factor for the local offer, capped at `max`. */
+export function offeredFactor(turn: Turn, max: number): number {
   const own = programFactor(turn)
-  return own === undefined ? loadFactor(turn, most) : Math.min(own, most)
+  return own === undefined ? loadFactor(turn, max) : Math.min(own, max)
 }
 
-/** The factor that the bidding program has set for our offer, if any. */
+/** Returns the factor that the pricing program has set for the local offer, if any. */
 export function programFactor({ self, view }: Turn): number | undefined {
   if (self.market.bidderFails === undefined) return undefined
   return view.get('offerFactor', 'own')?.factorPermille
 }
 
 export function closeQuestion(turn: Turn, key: string): OpenQuestion | undefined {
-  const question = turn.view.get('openQuestions', key)
-  if (!question) return undefined
+  const query = turn.view.get('openQuestions', key)
+  if (!query) return undefined
   turn.view.remove('openQuestions', key)
   setTimer(turn, `bidder/${key}`, undefined)
-  return question
+  return query
 }

@@ -1,5 +1,5 @@
-// Answers calls for bids: with a firm bid, or with a refusal and its reason. Keeps the open bids
-// until they expire, become contracts, or lose.
+// Responds to calls for bids with a firm bid, or with a refusal and its reason. Stores open bids
+// until they expire, lose or become contracts.
 
 import { sha256Hex } from '../../base/crypto.ts'
 import type { Sid, SiteName } from '../../base/ids.ts'
@@ -54,12 +54,12 @@ export function onAnnounce(turn: Turn, from: SiteName, message: MessageOf<'annou
   const read = verifier && readAnnouncement(message.note, { federation, from, verifier })
   if (!read?.ok) return count(turn, 'announce_malformed')
   const call = read.value
-  // Homes choose the names of their auctions, so two homes may choose the same.
+  // Homes choose their own auction ids, so two homes may choose the same one.
   const key = openBidKey(from, call.auction)
-  const asked = turn.view.get('openBids', key)
-  // The same call gets the same bid, and nothing is reserved twice.
-  if (asked) return answerCall(turn, from, asked.note, asked.bid.tariff)
-  // [BIDDER-4] The site's own program thinks about it.
+  const existing = turn.view.get('openBids', key)
+  // A repeated call receives the same bid, and nothing is reserved twice.
+  if (existing) return sendBid(turn, from, existing.note, existing.bid.tariff)
+  // [BIDDER-4] The pricing program is already processing this call.
   if (turn.view.get('openQuestions', key)) return undefined
   const considered = consider(turn, call)
   if (!considered.ok) return refuseCall(turn, call, considered.refusal, { by: 'rules' })
@@ -68,107 +68,111 @@ export function onAnnounce(turn: Turn, from: SiteName, message: MessageOf<'annou
     return bid(turn, call, considered.value, { by: 'load' })
   }
   if (askBidder(turn, call, considered.value)) return undefined
-  return bidWithoutProgram(turn, call, considered.value, 'too many questions are open')
+  return bidWithoutProgram(turn, call, considered.value, 'too many open queries')
 }
 
 interface Considered {
   readonly price: AskedPrice
   readonly factorPermille: number
-  /** The row of prices that the site's own program named. */
+  /** The price list row that the pricing program selected. */
   readonly chosen: string | undefined
   readonly room: BidRoom
   readonly account: ChosenAccount | undefined
 }
 
-/** Whether the call can be taken at this price, or by the list and the load; how much of it. */
+/**
+ * Determines whether, and how much of, a call can be accepted, at the given price or by list and
+ * load.
+ */
 function consider(
   turn: Turn,
   call: Announcement,
-  { row: chosen, factorPermille: said }: SaidPrice = {},
+  { row: chosen, factorPermille: programFactor }: ProgramPrice = {},
 ): Outcome<Considered, { reason: BidRefusalReason; detail: string }> {
-  const apart = whyNoWorkWith(turn, call.home)
-  if (apart !== undefined) return refuse({ reason: 'draining', detail: apart })
+  const blocker = whyNoWorkWith(turn, call.home)
+  if (blocker !== undefined) return refuse({ reason: 'draining', detail: blocker })
   const blocked = whyBlocked(turn, call.home, call.owner?.user)
   if (blocked !== undefined) {
     return refuse({ reason: call.owner ? 'account' : 'credit', detail: blocked })
   }
   const task = taskOf(call)
   const price = askedFor(turn, task, chosen)
-  const factorPermille = said ?? loadFactor(turn, price.rates.factor_permille_max, price.row.queue)
-  // Those for graphics processors are posted with the bid.
+  const factorPermille =
+    programFactor ?? loadFactor(turn, price.rates.factor_permille_max, price.row.queue)
+  // Tariffs for GPU tasks and for program-selected rows are published with the bid.
   const mayPost = (task.gpus > 0 || chosen !== undefined) && call.home !== turn.self.site
   if (price.sid === undefined && !mayPost) return refuse(noPrices)
   const account = accountOf(turn, call.home, call.owner)
   const state = hostStateFor(turn, call, { price, factorPermille })
-  const standing = state && stateForGuest(turn, call, state)
+  const guestState = state && stateForGuest(turn, call, state)
   const noAccount = account.ok ? {} : { noAccount: account.refusal.detail }
-  const room = standing
-    ? considerAnnouncement(call, { ...standing, ...noAccount })
+  const capacity = guestState
+    ? considerAnnouncement(call, { ...guestState, ...noAccount })
     : refuse(noScheduler)
-  if (!room.ok) return room
+  if (!capacity.ok) return capacity
   return ok({
     price,
     factorPermille,
     chosen,
-    room: room.value,
+    room: capacity.value,
     account: account.ok ? account.value : undefined,
   })
 }
 
-/** [BIDDER-3] Much may have changed while the program was thinking, so the rules come again. */
+/** [BIDDER-3] Reapplies the bidding rules, because the state may have changed during the query. */
 export function onBidderAnswered(
   turn: Turn,
-  { question, answer }: Pick<EventOf<'bidderAnswered'>, 'question' | 'answer'>,
+  { question: query, answer: response }: Pick<EventOf<'bidderAnswered'>, 'question' | 'answer'>,
 ): void {
-  const call = closeQuestion(turn, question)?.call
+  const call = closeQuestion(turn, query)?.call
   if (!call || !isUp(turn, call.home)) return undefined
-  const said: SaidPrice = answer.kind === 'price' ? answer : {}
-  const trouble = answer.kind === 'nothing' ? answer.why : unfitPrice(turn, call, said)
-  const considered = consider(turn, call, trouble === undefined ? said : {})
+  const programPrice: ProgramPrice = response.kind === 'price' ? response : {}
+  const problem = response.kind === 'nothing' ? response.why : checkPrice(turn, call, programPrice)
+  const considered = consider(turn, call, problem === undefined ? programPrice : {})
   if (!considered.ok) return refuseCall(turn, call, considered.refusal, { by: 'rules' })
   const known = considered.value
-  if (trouble !== undefined) return bidWithoutProgram(turn, call, known, trouble)
-  if (answer.kind === 'refuse') {
+  if (problem !== undefined) return bidWithoutProgram(turn, call, known, problem)
+  if (response.kind === 'refuse') {
     const decided = { by: 'program', row: known.price.row.name } as const
-    return refuseCall(turn, call, { reason: 'busy', detail: answer.words }, decided)
+    return refuseCall(turn, call, { reason: 'busy', detail: response.words }, decided)
   }
-  const isOwn = said.factorPermille !== undefined || said.row !== undefined
+  const isOwn = programPrice.factorPermille !== undefined || programPrice.row !== undefined
   return bid(turn, call, known, { by: isOwn ? 'program' : 'load' })
 }
 
-/** What the site's own program has said of a price. */
-type SaidPrice = Pick<Extract<BidderResponse, { kind: 'price' }>, 'factorPermille' | 'row'>
+/** The price returned by the pricing program. */
+type ProgramPrice = Pick<Extract<BidderResponse, { kind: 'price' }>, 'factorPermille' | 'row'>
 
-/** [BIDDER-1] Why the price does not count. */
-function unfitPrice(
+/** [BIDDER-1] Returns why the program's price is invalid, or undefined if it is valid. */
+function checkPrice(
   turn: Turn,
   call: Announcement,
-  { factorPermille = 0, row }: SaidPrice,
+  { factorPermille = 0, row }: ProgramPrice,
 ): string | undefined {
   const price = askedFor(turn, taskOf(call), row)
-  if (row !== undefined && price.row.name !== row) return `there is no row "${row}" of prices`
-  const most = price.rates.factor_permille_max
-  if (factorPermille <= most) return undefined
-  return `factor ${formatPermille(factorPermille)}, at most ${formatPermille(most)}`
+  if (row !== undefined && price.row.name !== row) return `price list row "${row}" does not exist`
+  const max = price.rates.factor_permille_max
+  if (factorPermille <= max) return undefined
+  return `factor ${formatPermille(factorPermille)} exceeds the maximum of ${formatPermille(max)}`
 }
 
-export function onBidderLate(turn: Turn, question: string): void {
-  const call = turn.view.get('openQuestions', question)?.call
-  const why = call ? `no answer within ${answerMsFor(call)} ms` : ''
-  onBidderAnswered(turn, { question, answer: { kind: 'nothing', why } })
+export function onBidderLate(turn: Turn, query: string): void {
+  const call = turn.view.get('openQuestions', query)?.call
+  const why = call ? `no response within ${answerMsFor(call)} ms` : ''
+  onBidderAnswered(turn, { question: query, answer: { kind: 'nothing', why } })
 }
 
-/** [BIDDER-2] The config decides. */
+/** [BIDDER-2] Bids or refuses after a failure of the pricing program, as configured. */
 function bidWithoutProgram(
   turn: Turn,
   call: Announcement,
   known: Considered,
-  trouble: string,
+  problem: string,
 ): void {
   count(turn, 'bidder_failed')
-  const decided = { by: 'nobody', trouble } as const
+  const decided = { by: 'nobody', trouble: problem } as const
   if (turn.self.market.bidderFails === 'refuse') {
-    return refuseCall(turn, call, noAnswer, { ...decided, row: known.price.row.name })
+    return refuseCall(turn, call, noResponse, { ...decided, row: known.price.row.name })
   }
   return bid(turn, call, known, decided)
 }
@@ -183,7 +187,7 @@ function bid(
   const { rates } = price
   const tariff = price.sid === undefined ? postAsked(turn, taskOf(call), rates) : ok(price.sid)
   if (!tariff.ok) return refuseCall(turn, call, tariff.refusal, { by: 'rules' })
-  const answer: BidResponse = {
+  const response: BidResponse = {
     kind: 'bid',
     fed: self.federation,
     auction: call.auction,
@@ -196,7 +200,7 @@ function bid(
     queue_seconds: room.queueSeconds,
     valid_seconds: self.market.bidValidSeconds,
   }
-  const note = sealBidAnswer(answer, self.signer.statement)
+  const note = sealBidAnswer(response, self.signer.statement)
   const expiresEpochMs = now + self.market.bidValidSeconds * 1000
   const key = openBidKey(call.home, call.auction)
   const { cores, memory_mib: memoryMib, walltime_seconds: walltimeSeconds } = call
@@ -204,7 +208,7 @@ function bid(
     auction: call.auction,
     home: call.home,
     noteHash: sha256Hex(note),
-    bid: answer,
+    bid: response,
     slots: room.slots,
     note,
     cores,
@@ -225,7 +229,7 @@ function bid(
     asked: { factorPermille, task },
     outcome: { kind: 'open' },
   })
-  answerCall(turn, call.home, note, tariff.value)
+  sendBid(turn, call.home, note, tariff.value)
 }
 
 function taskOf(call: Announcement): PricedTask & { readonly home: SiteName } {
@@ -238,19 +242,19 @@ function taskOf(call: Announcement): PricedTask & { readonly home: SiteName } {
   }
 }
 
-function answerCall(turn: Turn, to: SiteName, note: string, tariff: Sid): void {
+function sendBid(turn: Turn, to: SiteName, note: string, tariff: Sid): void {
   const tariffNote = turn.view.get('tariffNotes', tariff) ?? ''
   send(turn, to, { kind: 'answer', note, tariff: tariffNote })
 }
 
 const noScheduler = {
   reason: 'scheduler_unknown',
-  detail: 'the local scheduler does not answer',
+  detail: 'the local scheduler is not responding',
 } as const
 
-const noAnswer = {
+const noResponse = {
   reason: 'busy',
-  detail: "the site's own program for prices did not answer",
+  detail: "the site's pricing program did not respond",
 } as const
 
 function refuseCall(
@@ -283,13 +287,13 @@ function hostStateFor(
   const cap = capFor(price.rates, factorPermille, { ...taskOf(call), tasks: 1 })
   const bids = bidsTo(turn, home)
   const frozen = isFrozen(turn.view, home)
-    ? `there is proof that ${home} lied: gridnode evidence`
+    ? `there is proof that ${home} misbehaved; see gridnode evidence`
     : undefined
   const exposed = frozen ?? exposedTo(turn, home)
   const paid = payable(turn, home, call)
-  const room =
+  const headroom =
     call.grant === undefined || home === self.site ? undefined : authorityRoom(turn, call.grant)
-  const limited = room && room.left < paid ? room : undefined
+  const limited = headroom && headroom.left < paid ? headroom : undefined
   const left = (limited?.left ?? paid) - bids.worth
   return {
     coresFree: free.cores,
@@ -312,20 +316,22 @@ function hostStateFor(
       exposed ??
       `one task may cost ${formatCredits(cap)}, ` +
         (limited?.detail ??
-          `${home} may ${call.grant === undefined ? 'owe' : 'pay'} us ` +
+          `${home} may ${call.grant === undefined ? 'owe' : 'pay'} the host only ` +
             `${formatCredits(left > 0n ? left : 0n)} more`),
     secondsUntilStart: queueSeconds(turn, call, { queue }),
   }
 }
 
-/** What the home can still pay us: from the allocation that it names, or on its credit. */
+/**
+ * Returns how much the home can still pay, from the allocation that it names or from its credit.
+ */
 function payable({ view, self, now }: Turn, home: SiteName, { grant: sid }: Announcement): bigint {
   const grant = sid === undefined ? undefined : view.get('ledgerGrants', sid)
   if (sid === undefined) {
     return creditLimit(view, self.site, home) - exposure(view, self.site, home)
   }
-  const counts = grant?.grantee === home && grant.untilEpochMs > now && policyOf(view).quorum > 0
-  return counts ? freeOf(grant) : 0n
+  const isValid = grant?.grantee === home && grant.untilEpochMs > now && policyOf(view).quorum > 0
+  return isValid ? freeOf(grant) : 0n
 }
 
 function affordable(left: bigint, cap: bigint): number {
@@ -334,7 +340,7 @@ function affordable(left: bigint, cap: bigint): number {
   return tasks > BigInt(limits.tasksPerJob) ? limits.tasksPerJob : Number(tasks)
 }
 
-/** What a home would owe us if it took all bids that are open to it. */
+/** Returns the number of open bids to a home, and what it would owe if it accepted all of them. */
 function bidsTo(turn: Turn, home: SiteName): { readonly count: number; readonly worth: bigint } {
   const { view, now } = turn
   let [count, worth] = [0, 0n]
@@ -356,7 +362,7 @@ export function onBidExpiry(turn: Turn, key: string): void {
   turn.view.remove('openBids', key)
 }
 
-/** At the end of a step: withdraws the bids to accused sites. */
+/** Runs at the end of a step and withdraws the bids to accused sites. */
 export function dropBidsToAccused(turn: Turn): void {
   if (turn.accused.size === 0) return
   for (const [key, bid] of Array.from(turn.view.entries('openBids'))) {

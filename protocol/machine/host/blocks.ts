@@ -8,7 +8,10 @@ export function blockKey({ site, user }: Pick<Block, 'site' | 'user'>): string {
   return user === undefined ? site : `${user}@${site}`
 }
 
-/** The message for the job's owner; undefined if the job may run. Without `user`: of the site. */
+/**
+ * Returns the message for the job's owner, or undefined if not blocked. Without `user`, checks the
+ * site.
+ */
 export function whyBlocked(
   { view, self }: Turn,
   site: SiteName,

@@ -1,6 +1,6 @@
-// Computes what a host can still promise: cores, memory and graphics processors. The scheduler's
-// figures lag behind, while our own promises are known at once. So what is free is what others
-// leave us, less all of our tasks that have not ended.
+// Computes the cores, memory and GPUs that a host can still commit. The scheduler's data lags
+// behind, whereas the daemon's own commitments are known immediately. Free capacity is therefore
+// what other workloads leave unused, less all unfinished gridnode tasks.
 
 import type { SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
@@ -22,71 +22,71 @@ interface Load {
   memoryMib: number
 }
 
-/** Which bids and contracts count. */
+/** Selects the bids and contracts to count. */
 export type Counts = (one: { readonly home: SiteName; readonly queue?: string }) => boolean
 
-/** Those in a queue that a row of the price list names; without a name all others. */
+/** Selects those in a queue named by the price list, or all others if no queue is given. */
 export function inQueue(queue?: string): Counts {
   return (one) => one.queue === queue
 }
 
-/** The newest figures of such a queue, or without a name of the site. */
+/** Returns the latest capacity of such a queue, or of the site if no queue is given. */
 export function capacityIn(
   { view }: Pick<Turn, 'view'>,
   queue?: string,
 ): CapacityRecord | undefined {
   const capacity = view.get('capacity', 'own')
   if (queue === undefined || !capacity) return capacity
-  const figures = capacity.queues?.find(({ name }) => name === queue)
-  if (!figures) return undefined
-  const { gpusTotal, gpusFree, nodesTotal, largest } = figures
+  const queueCapacity = capacity.queues?.find(({ name }) => name === queue)
+  if (!queueCapacity) return undefined
+  const { gpusTotal, gpusFree, nodesTotal, largest } = queueCapacity
   const { largest: _, more, ...rest } = capacity
   return {
     ...rest,
-    ...figures,
+    ...queueCapacity,
     ...(largest && { largest }),
     ...(more && { more: { ...more, gpusTotal, gpusFree, nodesTotal } }),
   }
 }
 
-/** Cores and memory of our own tasks that the scheduler has seen run, and so counts as used. */
-function seenRunning({ view }: Pick<Turn, 'view'>, counts: Counts): Load {
+/** Returns the cores and memory of gridnode tasks that the scheduler already counts as used. */
+function seenRunning({ view }: Pick<Turn, 'view'>, filter: Counts): Load {
   const seen: Load = { cores: 0, memoryMib: 0 }
   for (const contract of view.those('hostContracts', takesRoom)) {
-    if (!counts(contract)) continue
+    if (!filter(contract)) continue
     seen.cores += contract.running * contract.cores
     seen.memoryMib += contract.running * contract.memoryMib
   }
   return seen
 }
 
-/** Open bids, tasks that have not ended, and idle slots of open contracts. */
-export function committed(turn: Turn, counts: Counts = inQueue()): Committed {
+/** Sums the open bids, unfinished tasks and idle slots of open contracts. */
+export function committed(turn: Turn, filter: Counts = inQueue()): Committed {
   const { view, now } = turn
   let [cores, memoryMib, bids] = [0, 0, 0]
   for (const [, bid] of view.entries('openBids')) {
     if (bid.expiresEpochMs <= now) continue
     bids++
-    if (!counts(bid)) continue
+    if (!filter(bid)) continue
     cores += bid.slots * bid.cores
     memoryMib += bid.slots * bid.memoryMib
   }
   for (const contract of view.those('hostContracts', takesRoom)) {
-    if (!counts(contract)) continue
-    const places = placesTaken(contract, now)
-    cores += places * contract.cores
-    memoryMib += places * contract.memoryMib
+    if (!filter(contract)) continue
+    const slots = slotsTaken(contract, now)
+    cores += slots * contract.cores
+    memoryMib += slots * contract.memoryMib
   }
   return { cores, memoryMib, bids }
 }
 
-/** Every running task takes a place, even if earlier ones were so brief that they shared one. */
-function placesTaken(contract: HostContract, now: number): number {
+/** Every running task occupies a slot, even if earlier tasks were short enough to share one. */
+function slotsTaken(contract: HostContract, now: number): number {
   const idle = contract.open && contract.reservedUntilEpochMs > now ? contract.kept : 0
   return Math.max(placesOf(contract), idle, contract.running)
 }
 
-/** Cores that are neither used nor promised; negative when tasks already wait. */
+/** Returns the cores that are neither used nor committed. Negative if tasks are already queued. */
 export function coresLeft(turn: Turn, queue?: string): number {
   return leftByOthers(turn, queue).cores - committed(turn, inQueue(queue)).cores
 }
@@ -95,7 +95,7 @@ export function memoryLeft(turn: Turn, queue?: string): number {
   return leftByOthers(turn, queue).memoryMib - committed(turn, inQueue(queue)).memoryMib
 }
 
-/** What is free, or used only by our own tasks. */
+/** Returns the capacity that is free or used only by gridnode tasks. */
 export function leftByOthers(turn: Turn, queue?: string): Load {
   const capacity = capacityIn(turn, queue)
   if (!capacity) return { cores: 0, memoryMib: 0 }
@@ -106,7 +106,7 @@ export function leftByOthers(turn: Turn, queue?: string): Load {
   }
 }
 
-/** What the site has in all, by its newest figures. */
+/** Returns the site's total resources according to its latest capacity record. */
 export function holdingsOf(capacity: CapacityRecord): Holdings {
   const { coresTotal, coresPerTaskMax, memoryMibPerTaskMax, largest, more } = capacity
   return {
@@ -122,27 +122,30 @@ export function holdingsOf(capacity: CapacityRecord): Holdings {
 }
 
 /**
- * As with cores: free ones and those of our running tasks, less all that are promised or in use.
+ * Returns the free GPUs plus those of running gridnode tasks, less all that are committed or in
+ * use.
  */
 export function gpusLeft(turn: Turn, queue?: string): number {
   const { view, now } = turn
   const more = capacityIn(turn, queue)?.more
-  const counts = inQueue(queue)
+  const filter = inQueue(queue)
   if (!more) return 0
-  let [running, promised] = [0, 0]
+  let [running, reserved] = [0, 0]
   for (const [, bid] of view.entries('openBids')) {
-    if (bid.expiresEpochMs > now && counts(bid)) promised += bid.slots * (bid.gpus ?? 0)
+    if (bid.expiresEpochMs > now && filter(bid)) reserved += bid.slots * (bid.gpus ?? 0)
   }
   for (const contract of view.those('hostContracts', takesRoom)) {
-    if (!counts(contract)) continue
+    if (!filter(contract)) continue
     const { gpus = 0 } = contract
     running += contract.running * gpus
-    promised += placesTaken(contract, now) * gpus
+    reserved += slotsTaken(contract, now) * gpus
   }
-  return Math.min(more.gpusTotal, more.gpusFree + running) - promised
+  return Math.min(more.gpusTotal, more.gpusFree + running) - reserved
 }
 
-/** By the config, by an operator, or because the scheduler refuses all work. */
+/**
+ * Returns whether the site is drained by configuration, by an operator or by scheduler refusals.
+ */
 export function isDraining(turn: Turn): boolean {
   return (
     turn.self.draining ||
@@ -151,7 +154,10 @@ export function isDraining(turn: Turn): boolean {
   )
 }
 
-/** Bounds the scripts that one home has us keep: a short task may come with a long script. */
+/**
+ * Limits the total size of the job scripts stored for one home: a short task may have a long
+ * script.
+ */
 export function jobFits(turn: Turn, contract: HostContract, note: string): boolean {
   const { view } = turn
   if (contract.home === turn.self.site || view.get('hostJobs', contract.id)) return true

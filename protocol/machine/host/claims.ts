@@ -1,5 +1,5 @@
-// Claims payment for a tranche when its work is over, or voids the hold if there is nothing to
-// claim. Then waits for the home to accept, and deletes the tranche's records and files.
+// Claims payment for a tranche when its work has finished, or voids the credit hold if there is
+// nothing to claim. Then waits for the home to accept, and deletes the tranche's records and files.
 
 import { clip } from '../../base/clip.ts'
 import { sha256Hex } from '../../base/crypto.ts'
@@ -26,28 +26,25 @@ import { closeIfOver } from './contracts.ts'
 import { leaseLives, reportOfTask, resultsTaken } from './records.ts'
 import { forgetOrders } from './task-control.ts'
 
-/** `issue`, or `issueUnchecked` for a peer that an operator has given up. */
+/** `issue`, or `issueUnchecked` for a peer that an operator has abandoned. */
 type Issue = typeof issue
 
-const keepAgainMs = 60_000
-const claimAgainMs = 30_000
+const retentionRetryMs = 60_000
+const claimRetryMs = 30_000
 const removalRetryMs = 300_000
 
-/**
- * Claims, voids or finishes the tranche, as far as its state allows. Doing it again changes
- * nothing.
- */
+/** Claims, voids or finishes the tranche, as far as its state allows. Idempotent. */
 export function claimIfDue(turn: Turn, id: TrancheId): void {
   const tranche = turn.view.get('hostTranches', id)
   if (tranche?.phase !== 'settling') return
   if (tranche.hold === '') {
-    // A home that is its own host is charged nothing. The tranche is over once the home has taken
-    // or dismissed all its tasks.
+    // A home that is its own host is not charged. The tranche ends once the home has fetched or
+    // dismissed all of its tasks.
     const allTaken = subtractRanges(tranche.tasks, tranche.taken).length === 0
     if (allTaken || tranche.directive === 'lapsed') finishTranche(turn, tranche)
     return
   }
-  // [CONTRACT-4] Only under a live lease, or when the home has ended it.
+  // [CONTRACT-4] Claim only under a valid lease, or after the home has ended the lease.
   const mayClaim =
     leaseLives(turn, tranche) || tranche.directive === 'stop' || tranche.directive === 'lapsed'
   if (mayClaim) claim(turn, tranche, tranche.hold)
@@ -83,12 +80,14 @@ function hasUnreportedLoss(turn: Turn, { id, tasks, ackedRevision }: HostTranche
   })
 }
 
-/** The statement cannot be issued now; it is tried again. */
+/** Schedules a retry for a statement that cannot be issued now. */
 function claimLater(turn: Turn, { id }: HostTranche): void {
-  setTimer(turn, `claim/${id}`, turn.now + claimAgainMs)
+  setTimer(turn, `claim/${id}`, turn.now + claimRetryMs)
 }
 
-/** [CLAIM-1] [CLAIM-5] False when no statement can be issued to the home now. */
+/**
+ * [CLAIM-1] [CLAIM-5] Issues the final claim. Returns false if it cannot be issued to the home now.
+ */
 function claimFinally(
   turn: Turn,
   { home }: { readonly home: SiteName },
@@ -123,21 +122,21 @@ function claimFinally(
   watchClaim(turn, record.sid, issued.value.index)
   noteFinalUsage(turn, record, { sid: issued.value.sid, used: usage, amount })
   const earned = chargeFor(view, record, ran)
-  const asks = earned > record.accepted ? earned : record.accepted
-  if (asks < amount) {
-    const gift = issueBy(turn, {
+  const due = earned > record.accepted ? earned : record.accepted
+  if (due < amount) {
+    const forgiven = issueBy(turn, {
       kind: 'resolve',
       to: home,
       side: 'forgive',
       hold: record.sid,
-      amount: asks,
+      amount: due,
     })
-    if (!gift.ok) count(turn, `resolve_refused_${gift.refusal.reason}`)
+    if (!forgiven.ok) count(turn, `resolve_refused_${forgiven.refusal.reason}`)
   }
   return true
 }
 
-/** [CLAIM-2] The reports of the tasks to claim for. */
+/** [CLAIM-2] Returns the reports of the tasks to claim for. */
 function tasksToClaim(turn: Turn, tranche: HostTranche): TaskReport[] {
   const reports: TaskReport[] = []
   for (const task of rangesValues(tranche.tasks)) {
@@ -149,7 +148,7 @@ function tasksToClaim(turn: Turn, tranche: HostTranche): TaskReport[] {
   return reports
 }
 
-/** False when no statement can be issued to the home now. */
+/** Returns false if no statement can be issued to the home now. */
 function voidHold(
   turn: Turn,
   { home }: { readonly home: SiteName },
@@ -162,26 +161,26 @@ function voidHold(
   return issued.ok
 }
 
-/** The home has accepted; if `final`, the hold has ended. */
+/** Handles the home's `accept`. A final one ends the credit hold. */
 export function onAccept(turn: Turn, from: SiteName, hold: Sid, final: 0 | 1): void {
   const tranche = turn.view.get('hostTranches', trancheIdOf(hold))
   if (tranche?.home === from) finishIfAccepted(turn, tranche.id, final === 1)
 }
 
 /**
- * Finishes a tranche whose hold has ended. If no final `accept` ended it (an earlier one may have
- * crossed our claim), the results stay until the home has them, or has dismissed them.
+ * Finishes a tranche whose credit hold has ended. Unless a final `accept` ended it (an earlier one
+ * may have crossed the claim), the results are retained until the home fetches or dismisses them.
  */
-export function finishIfAccepted(turn: Turn, id: TrancheId, heard = false): void {
+export function finishIfAccepted(turn: Turn, id: TrancheId, isConfirmed = false): void {
   const tranche = turn.view.get('hostTranches', id)
   if (!tranche || tranche.phase !== 'claimed' || tranche.hold === '') return
   const hold = turn.view.get('ledgerHolds', tranche.hold)
   if (hold && hold.endedIndex === 0) return
-  const isDone = heard || tranche.directive === 'lapsed'
+  const isDone = isConfirmed || tranche.directive === 'lapsed'
   if (isDone || resultsTaken(turn, tranche)) finishTranche(turn, tranche)
 }
 
-/** A statement about disputes may have ended holds of this peer. */
+/** Checks a peer's tranches, because a dispute statement may have ended their credit holds. */
 export function finishResolvedOf(turn: Turn, peer: SiteName): void {
   for (const [, tranche] of Array.from(turn.view.entries('hostTranches'))) {
     if (tranche.home === peer) finishIfAccepted(turn, tranche.id)
@@ -197,13 +196,13 @@ function finishTranche(turn: Turn, tranche: HostTranche): void {
   askRemoval(turn, tranche)
 }
 
-/** Asked again until it is done: deleting files may fail for a while. */
+/** Requests deletion of the tranche's files, and retries until it succeeds. */
 export function askRemoval(turn: Turn, { id, contract }: HostTranche): void {
   setTimer(turn, `retry/${id}`, turn.now + removalRetryMs)
   turn.effects.push({ kind: 'removeTranche', tranche: id, contract })
 }
 
-/** The directories are deleted: the records follow. */
+/** Deletes the records of a tranche after its directories have been deleted. */
 export function onTrancheRemoved(turn: Turn, id: TrancheId): void {
   const { view } = turn
   const tranche = view.get('hostTranches', id)
@@ -226,21 +225,25 @@ export function onTrancheRemoved(turn: Turn, id: TrancheId): void {
   closeIfOver(turn, contract.id)
 }
 
-/** [CLAIM-3] The home was not heard for too long, or has not paid. */
+/** [CLAIM-3] Abandons a tranche whose home has been silent for too long or has not paid. */
 export function onKeepEnded(turn: Turn, id: TrancheId): void {
   const tranche = turn.view.get('hostTranches', id)
   if (!tranche || tranche.phase === 'settled') return
-  const heardEpochMs = turn.view.get('pulsesAnswered', tranche.home)?.sentEpochMs ?? 0
-  const until = heardEpochMs + turn.self.keepResultsSeconds * 1000
+  const lastSeenEpochMs = turn.view.get('pulsesAnswered', tranche.home)?.sentEpochMs ?? 0
+  const until = lastSeenEpochMs + turn.self.keepResultsSeconds * 1000
   if (tranche.phase !== 'waiting' && tranche.endedEpochMs === 0 && until > turn.now) {
     return setTimer(turn, `keep/${id}`, until)
   }
-  // The scheduler may still start it, so its files must stay for now.
-  if (tranche.phase === 'submitting') return setTimer(turn, `keep/${id}`, turn.now + keepAgainMs)
-  abandon(turn, tranche, 'the home was not heard from')
+  // The scheduler may still start the tasks, so their files must stay for now.
+  if (tranche.phase === 'submitting')
+    return setTimer(turn, `keep/${id}`, turn.now + retentionRetryMs)
+  abandon(turn, tranche, 'the home stopped responding')
 }
 
-/** Ends a tranche whose home is gone, and leaves its hold in a state that both sites can end. */
+/**
+ * Ends a tranche whose home is unreachable, and leaves its hold in a state that both sites can
+ * close.
+ */
 export function abandon(
   turn: Turn,
   tranche: HostTranche,
@@ -255,8 +258,8 @@ export function abandon(
 }
 
 /**
- * [CLAIM-6] Ends a hold that has no tranche: declines it if asked, voids it if unclaimed, and else
- * makes the last claim final. True when a statement was issued.
+ * [CLAIM-6] Ends a credit hold that has no tranche: declines it if only requested, voids it if
+ * unclaimed, and otherwise makes the last claim final. Returns true if a statement was issued.
  */
 export function endUnusedHold(
   turn: Turn,
@@ -276,7 +279,7 @@ export function endUnusedHold(
   if (!claimFinally(turn, { home: to }, { record: hold, ran: hold.used, meter, issueBy })) {
     return false
   }
-  // Only the home's final `accept` is missing, and nobody is there to issue it.
+  // Only the home's final `accept` is missing, and the home is not available to issue it.
   if (hold.accepted >= hold.claimed) {
     issueBy(turn, { kind: 'resolve', to, side: 'forgive', hold: sid, amount: hold.accepted })
   }

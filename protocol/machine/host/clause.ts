@@ -1,6 +1,6 @@
-// Calls for the contract's clause when a home has not answered a final claim in time. The time is
-// proven by the witnesses that have seen the claim in our log. No site's own clock decides. Without
-// a policy that names witnesses only the operator can call for the clause.
+// Invokes the contract's clause when a home has not responded to a final claim in time. The elapsed
+// time is proven by the witnesses that have seen the claim in the local log, not by any single
+// site's clock. If the policy names no witnesses, only the operator can invoke the clause.
 
 import type { Sid, SiteName } from '../../base/ids.ts'
 import { clauseDue } from '../../rules/ledger/clause.ts'
@@ -9,10 +9,12 @@ import { policyOf } from '../../rules/ledger/tables.ts'
 import { issue } from '../ledger/delivery.ts'
 import { change, count, type Turn } from '../model/turn.ts'
 
-/** So many claims are watched at once. For any further ones the operator calls for the clause. */
+/**
+ * Maximum number of claims watched concurrently. For any others, the operator invokes the clause.
+ */
 const watchedMax = 10_000
 
-/** Watches a final claim, which is entry `index` of our log, if its contract has a clause. */
+/** Watches a final claim, entry `index` of the local log, if its contract has a clause. */
 export function watchClaim(turn: Turn, hold: Sid, index: number): void {
   const { view } = turn
   const record = view.get('ledgerHolds', hold)
@@ -21,7 +23,7 @@ export function watchClaim(turn: Turn, hold: Sid, index: number): void {
   view.put('clauseWatch', hold, { index, first: {}, newest: {} })
 }
 
-/** At the end of a step: notes when witnesses whose cosignatures have arrived saw the claims. */
+/** Runs at the end of a step and records when newly cosigning witnesses saw the claims. */
 export function noteTimes(turn: Turn): void {
   for (const witness of turn.cosigned) {
     const newest = turn.view.get('cosigned', witness)?.at(-1)
@@ -42,12 +44,12 @@ function noteTime(
     const first = { [witness]: seconds, ...watch.first }
     const newest = { ...watch.newest, [witness]: Math.max(seconds, watch.newest[witness] ?? 0) }
     change(turn, 'clauseWatch', hold, { first, newest })
-    callIfDue(turn, hold as Sid)
+    invokeIfDue(turn, hold as Sid)
   }
 }
 
-/** [CLAUSE-4] [CLAUSE-1] Allows for liars among the witnesses. */
-function callIfDue(turn: Turn, sid: Sid): void {
+/** [CLAUSE-4] [CLAUSE-1] Invokes the clause if it is due, tolerating some dishonest witnesses. */
+function invokeIfDue(turn: Turn, sid: Sid): void {
   const { view } = turn
   const watch = view.get('clauseWatch', sid)
   const hold = view.get('ledgerHolds', sid)
@@ -56,17 +58,17 @@ function callIfDue(turn: Turn, sid: Sid): void {
   const isOver = !hold || !terms || !claim || hold.endedIndex > 0 || hold.disputed !== ''
   if (!watch || isOver) return view.remove('clauseWatch', sid)
   const { witnesses } = policyOf(view)
-  const liars = Math.max(0, Math.floor((witnesses.length - 1) / 3))
+  const faulty = Math.max(0, Math.floor((witnesses.length - 1) / 3))
   const times = (of: Readonly<Record<string, number>>): number[] =>
     witnesses.flatMap((site) => of[site] ?? []).toSorted((a, b) => a - b)
   const due = clauseDue({
-    existsBySeconds: times(watch.first)[liars],
-    notBeforeSeconds: times(watch.newest).at(-1 - liars),
+    existsBySeconds: times(watch.first)[faulty],
+    notBeforeSeconds: times(watch.newest).at(-1 - faulty),
     acceptSeconds: terms.accept_s,
   })
   if (!due) return
-  const most = clauseMax(view, hold)
-  const amount = most < hold.asks ? most : hold.asks
+  const max = clauseMax(view, hold)
+  const amount = max < hold.asks ? max : hold.asks
   if (amount <= hold.accepted) return view.remove('clauseWatch', sid)
   const issued = issue(turn, {
     kind: 'resolve',
@@ -77,7 +79,7 @@ function callIfDue(turn: Turn, sid: Sid): void {
     amount,
     proof: '',
   })
-  // What cannot be issued now is issued when the next witness has cosigned.
+  // If the statement cannot be issued now, it is retried after the next cosignature.
   if (!issued.ok) return count(turn, `clause_refused_${issued.refusal.reason}`)
   count(turn, 'clauses_called')
   view.remove('clauseWatch', sid)

@@ -1,5 +1,5 @@
-// Agrees to contracts as they were bid, takes holds as far as slots and credit allow, and closes
-// contracts when their home or their reservation ends them.
+// Agrees to contracts that match a bid, accepts credit holds as far as slots and credit allow, and
+// closes contracts when the home ends them or their reservation expires.
 
 import { contractIdOf, trancheIdOf, type Sid, type SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
@@ -24,12 +24,12 @@ import { isPriceOver } from './prices.ts'
 import { noteOutcome, noteTasks } from './recent-calls.ts'
 import { forgetContract, placesOf } from './records.ts'
 
-/** A tranche that has not begun is given up after this time, even if the lease is longer. */
-const unbegunSecondsMax = 600
+/** A tranche that has not started is abandoned after this time, even if the lease is longer. */
+const unstartedSecondsMax = 600
 
-const isThere = (): boolean => true
+const everyContract = (): boolean => true
 
-/** Agrees to terms that are those of an open bid. Otherwise the holds that follow are declined. */
+/** Agrees if the terms match an open bid. Otherwise, the holds that follow are declined. */
 export function onContractOffer(
   turn: Turn,
   logged: Logged<PairStatement>,
@@ -39,7 +39,7 @@ export function onContractOffer(
   const mine = turn.view.get('openBids', openBidKey(home, terms.auction))
   const why = disagreement(terms, mine, turn.now)
   const known = turn.view.get('hostContracts', contractIdOf(logged.sid))
-  const full = turn.view.howMany('hostContracts', isThere) >= limits.contractsOpenPerHost
+  const full = turn.view.howMany('hostContracts', everyContract) >= limits.contractsOpenPerHost
   if (why !== undefined || !mine || known || full) return count(turn, 'contract_not_agreed')
   const agreed = issue(turn, {
     kind: 'contract',
@@ -91,7 +91,7 @@ export function openContract(
   return contract
 }
 
-/** Takes a hold when the contract has room for its tasks, and the home may owe their price. */
+/** Accepts a credit hold if the contract has slots for its tasks and the home has enough credit. */
 export function answerHold(
   turn: Turn,
   logged: Logged<PairStatement>,
@@ -99,7 +99,7 @@ export function answerHold(
 ): void {
   const contract = turn.view.get('hostContracts', contractIdOf(hold.contract))
   const taken = turn.view.get('hostTranches', trancheIdOf(logged.sid))
-  const why = taken ? 'id_taken' : noRoom(turn, contract, hold)
+  const why = taken ? 'id_taken' : whyDeclined(turn, contract, hold)
   if (why !== undefined || !contract) return decline(turn, hold.from, logged.sid, why ?? '')
   const held = issue(turn, { kind: 'held', to: hold.from, hold: logged.sid })
   if (!held.ok) {
@@ -110,7 +110,7 @@ export function answerHold(
   takeTranche(turn, contract, { hold: logged.sid, id: trancheIdOf(logged.sid), committed })
 }
 
-function noRoom(
+function whyDeclined(
   turn: Turn,
   contract: HostContract | undefined,
   hold: StatementOf<'hold'>,
@@ -120,10 +120,10 @@ function noRoom(
   }
   if (isFrozen(turn.view, hold.from)) return 'frozen'
   if (isRetired(turn.view, hold.from) || whyBlocked(turn, hold.from)) return 'credit'
-  const room = hold.grant === '' ? undefined : authorityRoom(turn, hold.grant)
-  if (room && hold.amount > room.left) return 'credit'
+  const headroom = hold.grant === '' ? undefined : authorityRoom(turn, hold.grant)
+  if (headroom && hold.amount > headroom.left) return 'credit'
   if (hold.tasks > limits.tasksPerTranche) return 'no_room'
-  // The host loses what goes beyond the hold, so the hold must cover all that the tasks may cost.
+  // The host cannot claim more than the hold, so the hold must cover the maximum cost of the tasks.
   if (hold.amount < capOf(turn, contract, hold.tasks)) return 'amount'
   if (exposedTo(turn, hold.from) !== undefined) return 'exposure'
   if (isPriceOver(turn, contract)) return 'contract_closed'
@@ -132,11 +132,11 @@ function noRoom(
   const fits = hold.tasks * contract.cores <= coresLeft(turn, contract.queue)
   if (!contract.open && !fits) return 'contract_closed'
   if (isDraining(turn)) return 'draining'
-  const most = tasksCommittedMax(contract)
-  const places = placesOf(contract, hold.tasks)
-  if (places > most) return 'no_room'
-  // Slots that the contract did not use are free for others. To use them again, there must be room.
-  const beyond = places - (most - contract.slots + contract.kept)
+  const limit = tasksCommittedMax(contract)
+  const slots = placesOf(contract, hold.tasks)
+  if (slots > limit) return 'no_room'
+  // Slots that the contract left unused were released. Using them again requires free capacity.
+  const beyond = slots - (limit - contract.slots + contract.kept)
   const over =
     beyond > 0 &&
     (beyond * contract.cores > coresLeft(turn, contract.queue) ||
@@ -158,7 +158,7 @@ export function decline(turn: Turn, home: SiteName, hold: Sid, reason: string): 
   issue(turn, { kind: 'declined', to: home, hold, reason })
 }
 
-/** Records a new tranche. It waits for its documents, and for the home's `go`. */
+/** Records a new tranche, which then waits for its documents and the home's `go`. */
 export function takeTranche(
   turn: Turn,
   contract: HostContract,
@@ -191,13 +191,13 @@ export function takeTranche(
     detail: '',
     notice: '',
   })
-  // [CLAIM-4] Nothing has begun, and slots are not kept for a silent home.
-  const seconds = Math.min(contract.leaseSeconds, unbegunSecondsMax)
+  // [CLAIM-4] Nothing has started yet, and slots are not reserved indefinitely for a silent home.
+  const seconds = Math.min(contract.leaseSeconds, unstartedSecondsMax)
   setTimer(turn, `keep/${named.id}`, now + seconds * 1000)
   turn.toReport.add(named.id)
 }
 
-/** [CONTRACT-6] The home sends no more tasks. */
+/** [CONTRACT-6] Handles the home's notice that it will send no more tasks. */
 export function onContractClosed(turn: Turn, from: SiteName, id: HostContract['id']): void {
   const contract = turn.view.get('hostContracts', id)
   if (contract?.home !== from) return
@@ -205,19 +205,21 @@ export function onContractClosed(turn: Turn, from: SiteName, id: HostContract['i
   else closeAtHost(turn, contract)
 }
 
-/** Such holds were issued while the contract was open, so their slots are kept for them. */
+/**
+ * Holds that await a proof were issued while the contract was open, so their slots stay reserved.
+ */
 function awaitsProof({ view }: Turn, id: HostContract['id']): boolean {
   return [...view.entries('holdChecks')].some(([, { contract }]) => contract === id)
 }
 
-/** Takes no new holds. A contract without tranches is forgotten. */
+/** Stops accepting new holds. A contract without tranches is deleted. */
 function closeAtHost(turn: Turn, contract: HostContract): void {
   if (contract.tranches === 0) return forgetContract(turn, contract.id)
   const { closing: _, ...rest } = contract
   turn.view.put('hostContracts', contract.id, { ...rest, open: false })
 }
 
-/** A tranche or a check of a hold has ended: the contract may be over. */
+/** Closes or deletes the contract, if due, after a tranche or a hold check has ended. */
 export function closeIfOver(turn: Turn, id: HostContract['id']): void {
   const contract = turn.view.get('hostContracts', id)
   if (!contract) return
@@ -225,7 +227,7 @@ export function closeIfOver(turn: Turn, id: HostContract['id']): void {
   else if (!contract.open && contract.tranches === 0) forgetContract(turn, id)
 }
 
-/** [CONTRACT-6] Idle slots are reserved only for a time. */
+/** [CONTRACT-6] Releases idle slots when their reservation expires. */
 export function onIdle(turn: Turn, id: HostContract['id']): void {
   const contract = turn.view.get('hostContracts', id)
   if (!contract) return

@@ -1,21 +1,21 @@
-// Remembers which jobs of other sites this host's administrator has ended. For a day, the host
-// starts nothing more of them.
+// Tracks the guest jobs that this host's administrator has cancelled. The host starts no further
+// tasks of such a job for one day.
 
 import type { HostTranche } from '../model/host-records.ts'
 import { setTimer, type Turn } from '../model/turn.ts'
 import { whyBlocked } from './blocks.ts'
 
-const keptOutMs = 24 * 3_600_000
+const excludedMs = 24 * 3_600_000
 
-/** Does nothing if the home has not said yet which job the tranche belongs to. */
-export function keepOut(turn: Turn, tranche: HostTranche, words: string): void {
+/** Has no effect if the home has not yet sent the job that the tranche belongs to. */
+export function keepOut(turn: Turn, tranche: HostTranche, reason: string): void {
   const key = keyOf(turn, tranche)
   if (key === undefined) return
-  turn.view.put('guestsEnded', key, { words })
-  setTimer(turn, `guest/${key}`, turn.now + keptOutMs)
+  turn.view.put('guestsEnded', key, { words: reason })
+  setTimer(turn, `guest/${key}`, turn.now + excludedMs)
 }
 
-/** The administrator's reason; undefined when the job may run here. */
+/** Returns the administrator's reason, or undefined if the job may run here. */
 export function keptOut(turn: Turn, tranche: HostTranche): string | undefined {
   const key = keyOf(turn, tranche)
   if (key === undefined) return undefined

@@ -1,4 +1,4 @@
-// Bounds the loss to a home that takes work and does not accept the claims for it.
+// Limits the loss caused by a home that has work done but does not accept the claims for it.
 
 import { trancheIdOf, type Sid, type SiteName } from '../../base/ids.ts'
 import { formatCredits, microcredits } from '../../base/units.ts'
@@ -6,7 +6,10 @@ import type { ContractRecord, HoldRecord } from '../../rules/ledger/tables.ts'
 import { count, type Turn } from '../model/turn.ts'
 import { resultsTaken } from './records.ts'
 
-/** [EXPOSURE-1] One sentence with the sums, if too much is open; it is kept for later bids. */
+/**
+ * [EXPOSURE-1] Returns a message with the amounts if too much is unaccepted, and stores it for
+ * later bids.
+ */
 export function checkExposure(turn: Turn, contract: Sid): string | undefined {
   const detail = exposedUnder(turn, contract)
   const known = turn.view.get('exposed', contract)
@@ -22,7 +25,9 @@ export function checkExposure(turn: Turn, contract: Sid): string | undefined {
   return detail
 }
 
-/** [EXPOSURE-2] Why nothing new is begun for this home. Looks whether that is still so. */
+/**
+ * [EXPOSURE-2] Rechecks and returns why no new work is started for this home, if there is a reason.
+ */
 export function exposedTo(turn: Turn, home: SiteName): string | undefined {
   for (const [contract, exposed] of Array.from(turn.view.entries('exposed'))) {
     if (exposed.home !== home) continue
@@ -44,13 +49,15 @@ function exposedUnder(turn: Turn, sid: Sid): string | undefined {
   const { exposure_permille: permille } = contract.terms
   if (unaccepted * 1_000n <= amount * BigInt(permille)) return undefined
   return (
-    `${formatCredits(microcredits(unaccepted))} are claimed and not accepted of ` +
-    `${formatCredits(microcredits(amount))} held under contract ${sid.slice(0, 16)}, more than ` +
-    `the agreed ${permille} in a thousand`
+    `${formatCredits(microcredits(unaccepted))} of the ${formatCredits(microcredits(amount))} ` +
+    `reserved under contract ${sid.slice(0, 16)} is claimed but not accepted, more than the ` +
+    `agreed ${permille} per mille`
   )
 }
 
-/** The tranches of a contract claim at different times, so each claim has a step of its own. */
+/**
+ * The tranches of a contract claim at different times, so each claim has its own grace interval.
+ */
 function open(
   { now }: Turn,
   { terms }: ContractRecord,
@@ -62,7 +69,9 @@ function open(
   return due > accepted ? due - accepted : 0n
 }
 
-/** The home answers a final claim only when it has the results, or when its time is over. */
+/**
+ * A response to a final claim is due only once the home has the results or its time has expired.
+ */
 function mayBeAnswered(turn: Turn, { terms }: ContractRecord, hold: HoldRecord): boolean {
   if (hold.claimedFinal === 0) return true
   const tranche = turn.view.get('hostTranches', trancheIdOf(hold.sid))

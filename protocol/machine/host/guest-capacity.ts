@@ -1,8 +1,8 @@
-// Keeps the tasks of other sites within the hours and the cores that this site gives to guests.
+// Restricts guest tasks to the hours and cores that this site allows them.
 //
-// [GUEST-1] What cannot end in time is not taken.
-// [GUEST-3] A tranche waits here, staged, until the cores for one of its tasks are free. The daemon
-//   then submits its tasks as far as the cores allow (node/host/guest-cores.ts).
+// [GUEST-1] Tasks that cannot finish in time are not accepted.
+// [GUEST-3] A staged tranche waits here until the cores for one of its tasks are free. The daemon
+// then submits its tasks as cores become available (node/host/guest-cores.ts).
 
 import { compareBytes, type SiteName, type TrancheId } from '../../base/ids.ts'
 import type { View } from '../../base/tables.ts'
@@ -21,7 +21,7 @@ interface Reader {
   readonly view: Pick<View<CoreTables>, 'get' | 'entries'>
 }
 
-/** What a host considers for a call of another site. */
+/** Applies the guest limits to the host state for a call from another site. */
 export function stateForGuest(turn: Turn, call: Announcement, state: HostState): HostState {
   const { self, now } = turn
   const rules = self.guests
@@ -45,13 +45,13 @@ export function stateForGuest(turn: Turn, call: Announcement, state: HostState):
   }
   if (!rules?.cores) return timed
   const left = rules.cores - committed(turn, ({ home }) => home !== self.site).cores
-  const most = Math.floor(rules.cores / call.cores)
+  const limit = Math.floor(rules.cores / call.cores)
   return {
     ...timed,
     coresTotal: Math.min(state.coresTotal, rules.cores),
     coresPerTaskMax: Math.min(state.coresPerTaskMax, rules.cores),
     coresFree: Math.min(state.coresFree, left + state.coresReserved),
-    tasksTaken: Math.min(state.tasksTaken ?? most, most),
+    tasksTaken: Math.min(state.tasksTaken ?? limit, limit),
     secondsUntilStart: Math.max(
       state.secondsUntilStart,
       queueSeconds(turn, call, { guestCores: rules.cores }),
@@ -59,7 +59,7 @@ export function stateForGuest(turn: Turn, call: Announcement, state: HostState):
   }
 }
 
-/** Why such a hold is declined; undefined: guests may run its tasks now. */
+/** Returns why a hold under this contract is declined, or undefined if its tasks may run now. */
 export function whyNoHold(
   { self, now }: Turn,
   { home, cores, walltimeSeconds }: HostContract,
@@ -70,10 +70,12 @@ export function whyNoHold(
   return guests.cores > 0 && cores > guests.cores ? 'no_room' : undefined
 }
 
-/** Longer than the time from one look at the scheduler to the next. */
+/** Longer than the interval between two polls of the scheduler. */
 const unseenMs = 10_000
 
-/** [GUEST-2] [PRICE-7] Sets when those of its tasks are given back that have not started. */
+/**
+ * [GUEST-2] [PRICE-7] Schedules the return of the tranche's tasks that have not started in time.
+ */
 export function watchHours(turn: Turn, tranche: HostTranche): void {
   const { self, view, now } = turn
   const contract = view.get('hostContracts', tranche.contract)
@@ -86,23 +88,23 @@ export function watchHours(turn: Turn, tranche: HostTranche): void {
   setTimer(turn, `hours/${tranche.id}`, dueMs)
 }
 
-/** Why its tasks may no longer start; undefined: they may. */
+/** Returns why the tranche's tasks may no longer start, or undefined if they may. */
 export function whyTooLate(turn: Turn, tranche: HostTranche): string | undefined {
   const { self, view, now } = turn
   const contract = view.get('hostContracts', tranche.contract)
   if (!contract || tranche.home === self.site) return undefined
   const why = self.guests && whyNoGuest(self.guests, contract.walltimeSeconds, now)
-  if (why !== undefined) return `${self.site} takes ${why}`
+  if (why !== undefined) return `not started at ${self.site}: ${why}`
   return contractStartBy(turn, contract) !== 0
     ? undefined
-    : `it could no longer end within the hours of its price at ${self.site}`
+    : `the task can no longer finish within the hours for which its price applies at ${self.site}`
 }
 
 function earliest(one: number | undefined, other: number | undefined): number | undefined {
   return one === undefined || other === undefined ? (one ?? other) : Math.min(one, other)
 }
 
-/** Hands a staged tranche to the scheduler, or has it wait until guests may have more cores. */
+/** Submits a staged tranche to the scheduler, or queues it until guest cores are available. */
 export function submitOrWait(turn: Turn, { id, home }: HostTranche): void {
   if (!turn.self.guests?.cores || home === turn.self.site) return submit(turn, id)
   change(turn, 'hostTranches', id, { isStaged: true })
@@ -110,8 +112,8 @@ export function submitOrWait(turn: Turn, { id, home }: HostTranche): void {
 }
 
 /**
- * Guests may have more cores than before. A tranche is overtaken only while older ones alone keep
- * it waiting, so that large tasks neither block free cores for long nor starve.
+ * Submits staged tranches as guest cores become available. A tranche is overtaken only while older
+ * tranches alone block it, so that large tasks neither starve nor keep cores idle for long.
  */
 export function submitStaged(turn: Turn): void {
   const { view, self } = turn
@@ -122,14 +124,14 @@ export function submitStaged(turn: Turn): void {
         one.home !== self.site && (isAtScheduler(one) || (one.phase === 'staging' && one.isStaged)),
     )
     .sort((a, b) => a.takenEpochMs - b.takenEpochMs || compareBytes(a.id, b.id))
-  const most = self.guests?.cores || Infinity
+  const limit = self.guests?.cores || Infinity
   let used = tranches.filter(isAtScheduler).reduce((sum, one) => sum + coresOf(turn, one), 0)
   let usedByOlder = 0
   for (const tranche of tranches) {
     if (!isAtScheduler(tranche)) {
       const cores = taskCoresOf(turn, tranche)
-      if (usedByOlder + cores > most) continue
-      if (used + cores > most) return
+      if (usedByOlder + cores > limit) continue
+      if (used + cores > limit) return
       submit(turn, tranche.id)
       used += coresOf(turn, tranche)
     }
@@ -141,7 +143,7 @@ export function isAtScheduler({ phase }: HostTranche): boolean {
   return phase === 'submitting' || phase === 'running'
 }
 
-/** Of its tasks that have not ended. */
+/** Returns the cores of the tranche's unfinished tasks. */
 export function coresOf(turn: Reader, tranche: HostTranche): number {
   return tranche.open * taskCoresOf(turn, tranche)
 }
@@ -150,7 +152,9 @@ export function taskCoresOf({ view }: Reader, { contract }: HostTranche): number
   return view.get('hostContracts', contract)?.cores ?? 0
 }
 
-/** The cores of the unfinished tasks of each guest tranche that the scheduler has taken. */
+/**
+ * Returns the cores of the unfinished tasks of each guest tranche that the scheduler has accepted.
+ */
 export function submittedGuestCores(
   view: Reader['view'],
   site: SiteName,

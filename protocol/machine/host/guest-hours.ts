@@ -1,5 +1,5 @@
-// Gives back what guests have here when their hours are nearly over, or when the config gives them
-// less. A running task is never ended by the hour.
+// Returns guest tasks to their homes when the guest hours are about to end or the configured limits
+// shrink. A running task is never terminated because of the time of day.
 
 import { clip } from '../../base/clip.ts'
 import type { TrancheId } from '../../base/ids.ts'
@@ -16,24 +16,24 @@ import {
 } from './guest-capacity.ts'
 import { finishUnstarted } from './tranches.ts'
 
-const againMs = 30_000
+const retryMs = 30_000
 
-/** [GUEST-2] [PRICE-7] Its tasks that have not started could not end in time any more. */
+/** [GUEST-2] [PRICE-7] Returns unstarted tasks that can no longer finish in time to their home. */
 export function onHoursOver(turn: Turn, id: TrancheId): void {
   const { view, now } = turn
   const tranche = view.get('hostTranches', id)
   if (!tranche || tranche.open === 0) return
-  const words = whyTooLate(turn, tranche)
-  // The config has changed, or the clock.
-  if (words === undefined) return watchHours(turn, tranche)
-  if (tranche.phase === 'staging') return finishUnstarted(turn, tranche, words, 'stopped')
+  const reason = whyTooLate(turn, tranche)
+  // The configuration or the clock has changed.
+  if (reason === undefined) return watchHours(turn, tranche)
+  if (tranche.phase === 'staging') return finishUnstarted(turn, tranche, reason, 'stopped')
   if (!isAtScheduler(tranche)) return
   const tasks = waitingTasks(turn, tranche)
-  // A submission may still be on its way, and the scheduler may be away.
-  if (rangesSize(tasks) > 0) setTimer(turn, `hours/${id}`, now + againMs)
+  // A submission may still be in progress, and the scheduler may be unreachable.
+  if (rangesSize(tasks) > 0) setTimer(turn, `hours/${id}`, now + retryMs)
   if (rangesSize(tasks) === 0 || tranche.phase === 'submitting') return
   if (tranche.givenBack === undefined) count(turn, 'guests_late')
-  change(turn, 'hostTranches', id, { givenBack: clip(words, 500) })
+  change(turn, 'hostTranches', id, { givenBack: clip(reason, 500) })
   turn.effects.push({ kind: 'cancelTranche', tranche: id, tasks })
 }
 
@@ -46,15 +46,15 @@ function waitingTasks({ view }: Turn, { id, tasks }: HostTranche): Ranges {
   return waiting
 }
 
-/** After a change of the config. */
+/** Reapplies the guest limits after a configuration change. */
 export function reviseGuests(turn: Turn): void {
-  const most = turn.self.guests?.cores || Infinity
+  const limit = turn.self.guests?.cores || Infinity
   for (const [, tranche] of Array.from(turn.view.entries('hostTranches'))) {
     if (tranche.open === 0 || tranche.home === turn.self.site) continue
     watchHours(turn, tranche)
-    if (tranche.phase !== 'staging' || taskCoresOf(turn, tranche) <= most) continue
-    const words = `${turn.self.site} gives guests at most ${most} cores now`
-    finishUnstarted(turn, tranche, words, 'stopped')
+    if (tranche.phase !== 'staging' || taskCoresOf(turn, tranche) <= limit) continue
+    const reason = `${turn.self.site} now limits guest jobs to ${limit} cores`
+    finishUnstarted(turn, tranche, reason, 'stopped')
   }
   submitStaged(turn)
 }

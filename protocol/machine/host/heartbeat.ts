@@ -1,5 +1,5 @@
-// Sends each home one pulse for all of its tranches here, which renews their leases together. Only
-// changes need reports of single tranches.
+// Sends each home one heartbeat (`pulse`) for all of its tranches at this host, which renews their
+// leases together. Individual tranches are reported only when they change.
 
 import type { SiteName } from '../../base/ids.ts'
 import { leasedDigest } from '../../rules/market/heartbeat.ts'
@@ -9,12 +9,14 @@ import { isUp, send, setTimer, type Turn } from '../model/turn.ts'
 import { heartbeatMs, reportMsMax } from './records.ts'
 import { proceed } from './tranches.ts'
 
-/** [PULSE-1] Every quarter of the lease, and every 15 s until it is answered. */
+/**
+ * [PULSE-1] Sends a heartbeat every quarter of the lease, and every 15 s until it is acknowledged.
+ */
 export function onHeartbeatDue(turn: Turn, home: SiteName): void {
   const leased = tranchesOf(turn, home).flatMap(({ id, directive, taken }) =>
     directive === 'go' || directive === 'stop' ? [{ id, directive, taken }] : [],
   )
-  // When the home is back it is sent everything at once.
+  // When the home reconnects, it receives everything immediately.
   if (leased.length === 0 || !isUp(turn, home)) return
   send(turn, home, { kind: 'pulse', at: turn.now, leased: leasedDigest(leased) })
   setTimer(turn, `pulse/${home}`, turn.now + Math.min(reportMsMax, nextMs(turn, home)))
@@ -43,21 +45,20 @@ export function onHeartbeatHeard(
   const { view, now } = turn
   const theirs = tranchesOf(turn, from)
   if (theirs.length === 0 || at > now) return
-  // [PULSE-2] A message was lost, and the two sites know different things: each tranche is
-  //   reported.
+  // [PULSE-2] A message was lost and the two sites disagree, so report every tranche.
   if (lease_seconds === 0) return theirs.forEach(({ id }) => turn.toReport.add(id))
   const leaseUntilEpochMs = at + lease_seconds * 1000
   const known = view.get('pulsesAnswered', from)
   if (known && known.leaseUntilEpochMs >= leaseUntilEpochMs) return
   view.put('pulsesAnswered', from, { sentEpochMs: at, leaseUntilEpochMs })
   setTimer(turn, `pulse/${from}`, at + nextMs(turn, from))
-  // Tranches that waited for a lease go on.
+  // Continue the tranches that were waiting for a lease.
   for (const { id, phase } of theirs) {
     if (phase === 'waiting' || phase === 'settling') proceed(turn, id)
   }
 }
 
-/** The home is linked again: unanswered reports go out at once, and a pulse for all the rest. */
+/** Sends a reconnected home its unacknowledged reports, and a heartbeat for the other tranches. */
 export function onHomeUp(turn: Turn, home: SiteName): void {
   for (const { id } of tranchesOf(turn, home)) {
     if (turn.view.get('timers', `report/${id}`) !== undefined) turn.toReport.add(id)

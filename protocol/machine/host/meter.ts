@@ -1,4 +1,4 @@
-// Claims in steps for tranches that still run, so that a home that never pays is found out early.
+// Issues interim claims for running tranches, so that a home that never pays is detected early.
 
 import { clip } from '../../base/clip.ts'
 import type { TrancheId } from '../../base/ids.ts'
@@ -14,7 +14,9 @@ import { leaseLives, reportOfTask, retryMsMin } from './records.ts'
 
 /** Longer than the time between two polls of the scheduler. */
 const unseenMs = 5_000
-/** [METER-2] So many claims may wait for the home. Far fewer than the ledger allows for a hold. */
+/**
+ * [METER-2] Maximum number of unaccepted interim claims, well below the ledger's limit per hold.
+ */
 export const openInterimMax = 16
 
 export function startMeter(turn: Turn, { id, hold }: HostTranche): void {
@@ -22,7 +24,7 @@ export function startMeter(turn: Turn, { id, hold }: HostTranche): void {
   if (hold !== '' && terms) setTimer(turn, `meter/${id}`, turn.now + terms.interim_s * 1000)
 }
 
-/** [METER-1] One step: stops the tranche if too much is not accepted, else claims for it. */
+/** [METER-1] Stops the tranche if too much is unaccepted, and otherwise issues an interim claim. */
 export function onMeter(turn: Turn, id: TrancheId): void {
   const tranche = turn.view.get('hostTranches', id)
   const contract = tranche && turn.view.get('hostContracts', tranche.contract)
@@ -33,12 +35,12 @@ export function onMeter(turn: Turn, id: TrancheId): void {
   const runs = tranche.phase === 'submitting' || tranche.phase === 'running'
   if (!runs) return
   if (exposed !== undefined) {
-    stopWithNotice(turn, tranche, `${turn.self.site} stopped it: ${exposed}`)
-  } else if (leaseLives(turn, tranche) && isSeen(turn)) claimSoFar(turn, tranche)
+    stopWithNotice(turn, tranche, `stopped by ${turn.self.site}: ${exposed}`)
+  } else if (leaseLives(turn, tranche) && isSchedulerReachable(turn)) claimSoFar(turn, tranche)
 }
 
-/** [METER-3] Without the scheduler's answer nobody knows what was used. */
-function isSeen(turn: Turn): boolean {
+/** [METER-3] Usage is unknown while the scheduler is unreachable. */
+function isSchedulerReachable(turn: Turn): boolean {
   return turn.view.get('capacity', 'own')?.reachable === true
 }
 
@@ -59,7 +61,7 @@ function claimSoFar(turn: Turn, tranche: HostTranche): void {
   for (const task of rangesValues(tranche.tasks)) {
     const known = view.get('hostTasks', taskKey(tranche.id, task))
     if (!known) continue
-    // A running task counts from when we first saw it run: that is never too much.
+    // Meter a running task from when it was first observed running, which never overcharges.
     const unseen = known.state === 'running' ? unseenMs : 0
     const started_ms =
       known.state === 'ended'
@@ -69,7 +71,7 @@ function claimSoFar(turn: Turn, tranche: HostTranche): void {
           : Math.max(known.started_ms, known.seenEpochMs) + unseen
     reports.push({ ...reportOfTask(known), started_ms })
   }
-  // A task may be lost after it was claimed for, and claims do not fall [CLAIM-5].
+  // A task may be lost after it was claimed for, but claims must not decrease [CLAIM-5].
   const usage = mostUsage(usageSoFar(reports, { ...contract, atMs: turn.now }), hold.used)
   const amount = chargeFor(view, hold, usage)
   if (amount <= hold.claimed) return
@@ -86,10 +88,10 @@ function claimSoFar(turn: Turn, tranche: HostTranche): void {
   else count(turn, `usage_refused_${issued.refusal.reason}`)
 }
 
-/** [RUN-6] The home places its tasks elsewhere; the contract takes no more. */
-export function stopWithNotice(turn: Turn, tranche: HostTranche, words: string): void {
+/** [RUN-6] Stops a tranche and closes its contract. The home places the tasks elsewhere. */
+export function stopWithNotice(turn: Turn, tranche: HostTranche, reason: string): void {
   if (tranche.notice !== '') return
-  change(turn, 'hostTranches', tranche.id, { notice: clip(words, 500) })
+  change(turn, 'hostTranches', tranche.id, { notice: clip(reason, 500) })
   change(turn, 'hostContracts', tranche.contract, { open: false })
   count(turn, 'tranches_stopped')
   turn.effects.push({ kind: 'cancelTranche', tranche: tranche.id })

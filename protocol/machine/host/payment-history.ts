@@ -1,5 +1,4 @@
-// Computes how a home has paid this site, from this site's own ledger, for the site's own program
-// for prices.
+// Scores a home's payment history from the local ledger, as input for the site's pricing program.
 
 import type { SiteName } from '../../base/ids.ts'
 import { microcredits } from '../../base/units.ts'
@@ -8,8 +7,8 @@ import { holdWeightMax, scoreOf, weighByAge } from '../../rules/market/reputatio
 import type { Turn } from '../model/turn.ts'
 
 /**
- * 0 to 1,000; 500 for an unknown home. What it has accepted counts for it; what it has neither
- * accepted nor disputed in time, against it.
+ * Returns 0 to 1,000, or 500 for an unknown home. Accepted claims raise the score; claims neither
+ * accepted nor disputed in time lower it.
  */
 export function payerStandingOf(turn: Turn, home: SiteName): number {
   const { view, self, now } = turn

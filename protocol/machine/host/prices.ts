@@ -1,8 +1,8 @@
-// Finds the prices that this host asks for a task, by its list, and says them on its ledger: a bid
-// names the tariff that has exactly these rates.
+// Looks up this host's price for a task in its price list, and publishes the rates in its ledger: a
+// bid refers to the tariff with exactly these rates.
 //
-// Invariant: the same rates are never said twice. Statements stay for ever, so what members can
-// have this site say is bounded [PRICE-3].
+// Invariant: the same rates are never published twice. Statements are permanent, so the number that
+// members can cause this site to issue is limited [PRICE-3].
 
 import type { Sid, SiteName } from '../../base/ids.ts'
 import { ok, refuse, type Outcome } from '../../base/outcome.ts'
@@ -38,11 +38,11 @@ export type TariffRates = Omit<TariffFields, 'rounding'>
 export interface AskedPrice {
   readonly row: HostPriceRow
   readonly rates: TariffRates
-  /** The tariff on our ledger that has these rates; absent: none yet. */
+  /** The tariff in the local ledger with these rates. Absent if there is none yet. */
   readonly sid?: Sid
 }
 
-/** The rows of the config, then its tariff for all else. */
+/** Returns the configured price rows, followed by the default tariff. */
 export function priceListOf({
   prices,
   tariff,
@@ -59,8 +59,8 @@ export function priceListOf({
 }
 
 /**
- * The same as it counts now: a row whose tasks run in a queue of their own is for what that queue
- * can take, and left out while the scheduler does not show it.
+ * Returns the effective price list. A row with its own queue is limited to what that queue can run,
+ * and is omitted while the scheduler does not list the queue.
  */
 export function pricesNow({ self, view }: Pick<Turn, 'self' | 'view'>): HostPrices {
   const list = priceListOf(self)
@@ -84,7 +84,7 @@ export function pricesNow({ self, view }: Pick<Turn, 'self' | 'view'>): HostPric
   return { ...list, rows }
 }
 
-/** As others may read it. */
+/** Returns the price list as published to other sites. */
 export function publicPrices(turn: Pick<Turn, 'self' | 'view' | 'now'>): PriceList {
   const own = pricesNow(turn)
   const rows = own.rows.map(({ queue: _, ...row }) => row)
@@ -92,9 +92,9 @@ export function publicPrices(turn: Pick<Turn, 'self' | 'view' | 'now'>): PriceLi
 }
 
 /**
- * [PRICE-1] What such a task costs now. Our own jobs pay nothing: for them the plain tariff is
- * named. New prices of `[tariff]` may have to wait [DELIVER-8]; until then the old ones count.
- * `chosen` is the name of the row that counts instead of the first that matches.
+ * [PRICE-1] Returns the current price of a task. Local jobs pay nothing, and refer to the default
+ * tariff. New `[tariff]` prices may be delayed [DELIVER-8]; the old ones apply until then. `chosen`
+ * names a row that overrides the first matching one.
  */
 export function askedFor(
   turn: Pick<Turn, 'self' | 'view' | 'now'>,
@@ -129,21 +129,24 @@ function keyOf(rates: TariffRates): string {
   return [task, core_hour, gib_hour, speed_permille, factor_permille_max].join('/')
 }
 
-/** The tariff that counts now for a small task of a site that no row names. */
+/** Returns the current tariff for a small task from a site that no row names. */
 export function postedPrices(turn: Pick<Turn, 'self' | 'view' | 'now'>): KnownTariff | undefined {
   const { sid } = askedFor(turn, smallTask)
   return sid && turn.view.get('ledgerTariffs', sid)
 }
 
-/** Prices rise in proportion to the load, from 1000 when idle to the row's maximum when full. */
-export function loadFactor(turn: Turn, most: number, queue?: string): number {
+/**
+ * Returns a factor that rises linearly with load, from 1000 when idle to the row's maximum when
+ * full.
+ */
+export function loadFactor(turn: Turn, max: number, queue?: string): number {
   const coresTotal = capacityIn(turn, queue)?.coresTotal ?? 0
-  return loadFactorOf(most, { coresTotal, coresFree: coresLeft(turn, queue) })
+  return loadFactorOf(max, { coresTotal, coresFree: coresLeft(turn, queue) })
 }
 
 /**
- * [PRICE-4] Whether such tasks have another price by now than their contract. A row that the site's
- * own program has chosen counts as long as its hours last.
+ * [PRICE-4] Returns whether the current price differs from that of the contract. A row selected by
+ * the pricing program applies as long as its hours last.
  */
 export function isPriceOver(turn: Turn, contract: HostContract): boolean {
   const { view, self, now } = turn
@@ -157,18 +160,18 @@ export function isPriceOver(turn: Turn, contract: HostContract): boolean {
 }
 
 /**
- * [PRICE-7] Until when a task may start at the price of a row that requires the whole walltime;
- * undefined: its price has no such limit.
+ * [PRICE-7] Returns the latest start time at the price of a row that must cover the entire
+ * walltime, or undefined if the price has no such limit.
  */
 export function priceStartBy(turn: Turn, task: PricedTask): number | undefined {
   if (!hasWholeWalltime(turn) || !askedFor(turn, task).row.whole_walltime) return undefined
   return priceEnds(pricesNow(turn), task, turn.now)
 }
 
-/** The same for the tasks of a contract; 0: that time has passed. */
+/** Like `priceStartBy`, for the tasks of a contract. Returns 0 if that time has passed. */
 export function contractStartBy(turn: Turn, contract: HostContract): number | undefined {
   const { view, self } = turn
-  // A row that the bidding program has chosen applies to any task.
+  // A row selected by the pricing program applies to any task.
   if (!hasWholeWalltime(turn) || contract.sid === '' || contract.row !== undefined) return undefined
   const terms = view.get('ledgerContracts', contract.sid)?.terms
   const agreed = terms && view.get('ledgerTariffs', terms.tariff)
@@ -186,7 +189,7 @@ function hasWholeWalltime({ self }: Turn): boolean {
   return self.prices?.rows.some((row) => row.whole_walltime) ?? false
 }
 
-/** After a start: finds the tariffs that we have said before. */
+/** Rebuilds the index of previously published tariffs at startup. */
 export function findTariffs({ view }: Turn): void {
   for (const [sid] of Array.from(view.entries('tariffNotes'))) {
     const known = view.get('ledgerTariffs', sid)
@@ -194,10 +197,7 @@ export function findTariffs({ view }: Turn): void {
   }
 }
 
-/**
- * [PRICE-2] Says the rates of all rows for tasks without graphics processors, as far as they are
- * new. True when there were any.
- */
+/** [PRICE-2] Publishes any new rates for tasks without GPUs. Returns true if there were any. */
 export function postPrices(turn: Turn): boolean {
   const { view, self } = turn
   if (whyNoUrgentStatements(turn)) return false
@@ -206,7 +206,7 @@ export function postPrices(turn: Turn): boolean {
     if (row.gpus === 1) continue
     const rates = tariffOf(self, row, smallTask)
     const known = view.get('tariffsByRates', keyOf(rates))
-    const sid = known ?? post(turn, rates)
+    const sid = known ?? publish(turn, rates)
     isNew ||= known === undefined && sid !== undefined
     if (row.name !== otherwiseName || sid === undefined) continue
     isNew ||= view.get('ownTariff', 'own') !== sid
@@ -215,7 +215,7 @@ export function postPrices(turn: Turn): boolean {
   return isNew
 }
 
-function post({ view, self, now }: Turn, rates: TariffRates): Sid | undefined {
+function publish({ view, self, now }: Turn, rates: TariffRates): Sid | undefined {
   const { task, core_hour, gib_hour, speed_permille, factor_permille_max } = rates
   const issued = issueStatement(view, self.signer, {
     kind: 'tariff',
@@ -236,14 +236,14 @@ function post({ view, self, now }: Turn, rates: TariffRates): Sid | undefined {
 }
 
 const hourMs = 3_600_000
-/** Tariffs for graphics processors in an hour, for one home and in all. */
+/** Maximum number of on-demand tariffs per hour, for one home and in total. */
 export const tariffsAskedMax = { home: 4, all: 16 } as const
-/** A peer that restores its ledger takes 1,024 of one site from others [RECOVER-2]. */
+/** A peer that recovers its ledger imports at most 1,024 tariffs per site [RECOVER-2]. */
 export const tariffsKeptMax = 1_000
 
 type Refusal = { readonly reason: BidRefusalReason; readonly detail: string }
 
-/** [PRICE-3] Says the rates for a size of task with graphics processors that is new here. */
+/** [PRICE-3] Publishes the rates for a GPU task size that this site has not priced before. */
 export function postAsked(
   turn: Turn,
   { home, cores, gpus }: PricedTask & { readonly home: SiteName },
@@ -261,15 +261,18 @@ export function postAsked(
       : recent.length >= tariffsAskedMax.all
         ? recent
         : []
-  const detail = `the price of ${gpus} GPUs with ${cores} cores is not posted yet`
+  const detail = `the price of ${gpus} GPUs with ${cores} cores is not published yet`
   if (full.length > 0) {
     const seconds = Math.ceil((full[0]!.epochMs + hourMs - now) / 1_000)
-    return refuse({ reason: 'busy', detail: `${detail}; ask again in ${formatDuration(seconds)}` })
+    return refuse({ reason: 'busy', detail: `${detail}; try again in ${formatDuration(seconds)}` })
   }
   if ([...view.entries('tariffNotes')].length >= tariffsKeptMax) {
-    return refuse({ reason: 'busy', detail: `${detail}, and its ledger takes no more prices` })
+    return refuse({
+      reason: 'busy',
+      detail: `${detail}, and the site's ledger has reached its tariff limit`,
+    })
   }
-  const sid = post(turn, rates)
+  const sid = publish(turn, rates)
   if (sid === undefined) return refuse(noPrices)
   view.put('tariffsAsked', 'own', [...recent, { home, epochMs: now }])
   return ok(sid)
@@ -277,5 +280,5 @@ export function postAsked(
 
 export const noPrices = {
   reason: 'draining',
-  detail: 'its prices are not on its ledger yet',
+  detail: 'the site has not published its prices yet',
 } as const

@@ -1,6 +1,6 @@
-// Estimates when a task would start here, for bids. Uses the host's own records: what runs and for
-// how long at most, what waits and in which order, and what is reserved. The scheduler is not
-// asked, because the answer to a call must not wait for it.
+// Estimates when a task would start at this host, for bids. Uses the host's own records of running
+// tasks and their walltimes, queued tasks and their order, and reservations. The scheduler is not
+// queried, because the response to a call must not wait for it.
 
 import { compareBytes } from '../../base/ids.ts'
 import { rangesSize, rangesValues } from '../../base/ranges.ts'
@@ -15,39 +15,39 @@ import { takesRoom } from './records.ts'
 type Running = HostQueue['running'][number]
 type Waiting = HostQueue['waiting'][number]
 
-/** So many tasks are looked at one by one. Any further ones count as waiting. */
-const lookedAtMax = 2_000
+/** Maximum number of tasks inspected individually. The rest are assumed to be queued. */
+const inspectedMax = 2_000
 
-interface Place {
-  /** Of the scheduler, where a row of the price list names one. */
+interface QueueScope {
+  /** The scheduler queue, if a row of the price list names one. */
   readonly queue?: string | undefined
-  /** Only among tasks of other sites, which have so many cores together. */
+  /** If set, consider only guest tasks, which share this many cores. */
   readonly guestCores?: number
 }
 
-/** Seconds until a task as in the call would start at the latest, if it were taken now. */
+/** Returns the maximum number of seconds until a task of the call would start if accepted now. */
 export function queueSeconds(
   turn: Turn,
   call: Announcement,
-  { queue, guestCores }: Place = {},
+  { queue, guestCores }: QueueScope = {},
 ): number {
   const { view } = turn
   const { cores, memory_mib: memoryMib, walltime_seconds: walltimeSeconds } = call
   const isGuest = call.home !== turn.self.site
-  const counts: Counts =
+  const filter: Counts =
     guestCores === undefined ? inQueue(queue) : ({ home }) => home !== turn.self.site
-  const running = kept(turn, counts)
+  const running = reservedSlots(turn, filter)
   const waiting: Waiting[] = []
-  let lookedAt = 0
+  let inspected = 0
   for (const tranche of openTranches(turn)) {
     const contract = view.get('hostContracts', tranche.contract)
-    if (!contract || !counts(contract)) continue
-    lookedAt += rangesSize(tranche.tasks)
-    const runs = lookedAt > lookedAtMax ? [] : runningOf(turn, tranche, contract)
+    if (!contract || !filter(contract)) continue
+    inspected += rangesSize(tranche.tasks)
+    const runs = inspected > inspectedMax ? [] : runningOf(turn, tranche, contract)
     running.push(...runs)
     const count = tranche.open - runs.length
     const { walltimeSeconds: each } = contract
-    // Jobs of this site go before waiting ones of other sites.
+    // Local jobs have priority over queued guest jobs.
     const isBefore = isGuest || contract.home === turn.self.site
     if (count > 0 && isBefore) waiting.push({ ...needOf(contract), count, walltimeSeconds: each })
   }
@@ -88,22 +88,22 @@ function runningOf({ view, now }: Turn, tranche: HostTranche, contract: HostCont
   return running
 }
 
-/** Slots that are bid or reserved count as if their tasks had started now. */
-function kept({ view, now }: Turn, counts: Counts): Running[] {
+/** Treats slots that are bid or reserved as if their tasks had started now. */
+function reservedSlots({ view, now }: Turn, filter: Counts): Running[] {
   const slots: Running[] = []
-  const keep = (count: number, need: TaskNeed, secondsLeft: number): void => {
+  const reserve = (count: number, need: TaskNeed, secondsLeft: number): void => {
     if (count <= 0) return
     const [cores, memoryMib] = [count * need.cores, count * need.memoryMib]
     slots.push({ cores, memoryMib, secondsLeft })
   }
   for (const [, bid] of view.entries('openBids')) {
-    if (bid.expiresEpochMs <= now || !counts(bid)) continue
-    keep(bid.slots, needOf(bid), bid.walltimeSeconds)
+    if (bid.expiresEpochMs <= now || !filter(bid)) continue
+    reserve(bid.slots, needOf(bid), bid.walltimeSeconds)
   }
   for (const contract of view.those('hostContracts', takesRoom)) {
     const idle = contract.open && contract.reservedUntilEpochMs > now
-    if (!idle || !counts(contract)) continue
-    keep(contract.kept - contract.outstanding, needOf(contract), contract.walltimeSeconds)
+    if (!idle || !filter(contract)) continue
+    reserve(contract.kept - contract.outstanding, needOf(contract), contract.walltimeSeconds)
   }
   return slots
 }

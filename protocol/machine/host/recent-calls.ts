@@ -1,5 +1,5 @@
-// Keeps the last calls for bids of other sites in memory: who decided the answer, at which price,
-// and what came of it. Without them nobody can tune a price.
+// Retains the most recent calls for bids from other sites in memory, with what decided the
+// response, the price and the outcome. Administrators need them to tune prices.
 
 import type { SiteName } from '../../base/ids.ts'
 import type { Announcement } from '../../rules/market/announce.ts'
@@ -10,8 +10,8 @@ import type { Turn } from '../model/turn.ts'
 export const callsKept = 1_000
 
 /**
- * A call that comes again is the one that was answered. A home that nobody serves calls in every
- * round for the same, so its refusals in a row are one record.
+ * Records a call, unless it is a repeat. A home whose job no site accepts repeats the same request
+ * every round, so consecutive identical refusals share one record.
  */
 export function noteCall(
   turn: Turn,
@@ -35,12 +35,12 @@ export function noteCall(
   }
   const known = last === undefined ? undefined : view.get('answeredCalls', last)
   const isSame = last !== undefined && known !== undefined && isRefusedAgain(known, next)
-  const gone = isSame ? last : oldest
-  if (gone !== undefined) view.remove('answeredCalls', gone)
+  const evicted = isSame ? last : oldest
+  if (evicted !== undefined) view.remove('answeredCalls', evicted)
   view.put('answeredCalls', key, isSame ? { ...next, times: known.times + 1 } : next)
 }
 
-/** The oldest call if there is no room for another one, and the newest of this home. */
+/** Returns the key of the oldest call if the table is full, and that of this home's newest call. */
 function endsOf(
   { view }: Turn,
   home: SiteName,
@@ -71,7 +71,7 @@ function isRefusedAgain(known: AnsweredCall, next: AnsweredCall): boolean {
   )
 }
 
-/** What came of an open bid; only the first word counts. */
+/** Records the outcome of an open bid. Only the first outcome counts. */
 export function noteOutcome(
   { view }: Turn,
   { home, auction }: { readonly home: SiteName; readonly auction: string },
@@ -82,7 +82,7 @@ export function noteOutcome(
   if (call?.outcome.kind === 'open') view.put('answeredCalls', key, { ...call, outcome })
 }
 
-/** Tasks have come under a contract that a bid has won. */
+/** Adds tasks received under a contract to the record of its winning bid. */
 export function noteTasks({ view }: Turn, { home, sid }: HostContract, tasks: number): void {
   const terms = sid === '' ? undefined : view.get('ledgerContracts', sid)?.terms
   const key = terms && openBidKey(home, terms.auction)

@@ -1,5 +1,5 @@
-// Reads and changes the host's records of contracts, tranches and tasks, for all files of this
-// folder.
+// Reads and updates the host's contract, tranche and task records. Shared by all files in this
+// directory.
 
 import type { ContractId, TrancheId } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
@@ -12,22 +12,22 @@ import { taskKey } from '../model/tables.ts'
 import { change, setTimer, type Turn } from '../model/turn.ts'
 
 export const retryMsMin = 2_000
-/** An unanswered report is sent again at least this often. */
+/** An unacknowledged report is resent at least this often. */
 export const reportMsMax = 15_000
 
-/** The time between pulses to a home: a quarter of its lease. */
+/** Returns the heartbeat interval for a contract: a quarter of its lease. */
 export function heartbeatMs(turn: Turn, contract: ContractId): number {
   const lease = turn.view.get('hostContracts', contract)?.leaseSeconds
   return Math.max(1_000, Math.floor(((lease ?? turn.self.market.leaseSeconds) * 1000) / 4))
 }
 
-/** The part of a task's record that goes into the meter of a claim. */
+/** Returns the part of a task's record that goes into the meter of a claim. */
 export function reportOfTask(task: HostTask): TaskReport {
   const { tranche: _, revision: __, seenEpochMs: ___, unreturned: ____, ...report } = task
   return report
 }
 
-/** [RUN-12] Whether a requeued task returns its directory to the home for its next run. */
+/** [RUN-12] Returns whether a requeued task sends its directory to the home for its next run. */
 export function keepsCheckpoints(
   tranche: Pick<HostTranche, 'restarts'>,
   job: Pick<JobDocument, 'inherits' | 'rerun'> | undefined,
@@ -40,7 +40,7 @@ export function leaseLives(turn: Turn, tranche: HostTranche): boolean {
   return tranche.directive === 'go' && turn.now < Math.max(tranche.leaseUntilEpochMs, together)
 }
 
-/** Changes a tranche and its revision, and reports it. */
+/** Updates a tranche, increments its revision and marks it for reporting. */
 export function changeTranche(turn: Turn, id: TrancheId, fields: Partial<HostTranche> = {}): void {
   const revision = (turn.view.get('hostTranches', id)?.revision ?? 0) + 1
   change(turn, 'hostTranches', id, { ...fields, revision })
@@ -59,7 +59,7 @@ export function endTask(
   change(turn, 'hostTasks', taskKey(tranche, task), { ...fields, revision })
 }
 
-/** Whether the home knows how every task ended, and has all results. */
+/** Returns whether the home has received the outcome and results of every task. */
 export function resultsTaken(turn: Turn, tranche: HostTranche): boolean {
   for (const task of rangesValues(subtractRanges(tranche.tasks, tranche.taken))) {
     const known = turn.view.get('hostTasks', taskKey(tranche.id, task))
@@ -78,20 +78,22 @@ export function releaseSlots(turn: Turn, id: HostContract['id'], ended: number, 
 }
 
 /**
- * How many slots the contract's open tasks take, where brief tasks share one. The home may know of
- * fewer ends and take the tasks for briefer.
+ * Returns how many slots the contract's open tasks occupy, given that short tasks share one. The
+ * margin allows for a home that has seen fewer completions and assumes shorter tasks.
  */
 export function placesOf({ outstanding, ran }: HostContract, more = 0): number {
   const each = ran ? 2 * tasksPerPlace(ran, limits.tasksPerPlace) : 1
   return Math.ceil((outstanding + more) / each)
 }
 
-/** The others are over, and stay until they are settled. */
+/**
+ * Returns whether a contract uses capacity. Finished contracts remain only until they are settled.
+ */
 export function takesRoom({ open, outstanding, running }: HostContract): boolean {
   return open || outstanding > 0 || running > 0
 }
 
-/** Adds the run time of a task: it decides how many tasks a slot can have. */
+/** Adds a task's runtime to the mean that determines how many tasks share a slot. */
 export function noteRanHere(turn: Turn, id: HostContract['id'], ms: number): void {
   const contract = turn.view.get('hostContracts', id)
   if (!contract) return

@@ -1,8 +1,8 @@
-// Learns from submissions that the local scheduler refuses. What a refusal means:
+// Adapts bidding to submissions that the local scheduler refuses. Kinds of refusal:
 //
-//   never   the tranche is too large for the site; other work is not affected
-//   later   a limit of the moment, such as jobs in the queue: the site bids for fewer tasks
-//   site    the site is set up wrongly: after three in a row it takes no work for a while
+// - never: the tranche is too large for the site; other work is not affected
+// - later: a temporary limit, such as jobs per queue; the site bids for fewer tasks
+// - site: the site is misconfigured; after three in a row it accepts no work for a while
 
 import { clip } from '../../base/clip.ts'
 import { limits } from '../../base/limits.ts'
@@ -13,10 +13,10 @@ import type { CoreTables } from '../model/tables.ts'
 import { count, type Turn } from '../model/turn.ts'
 
 const timesMax = 3
-const restMsMin = 5 * 60_000
-const restMsMax = 60 * 60_000
-const fewMs = 10 * 60_000
-/** When the scheduler takes no task at all. */
+const pauseMsMin = 5 * 60_000
+const pauseMsMax = 60 * 60_000
+const throttleMs = 10 * 60_000
+/** Duration of the task limit if the scheduler accepts no task at all. */
 const noneMs = 60_000
 
 const none: SubmitRefusals = {
@@ -29,33 +29,33 @@ const none: SubmitRefusals = {
 }
 
 /** @param tasks the size of the refused tranche, whose tasks no longer count as submitted */
-export function noteRefused(turn: Turn, words: string, tasks: number): void {
+export function noteRefused(turn: Turn, message: string, tasks: number): void {
   const { view, now } = turn
   const known = view.get('submitRefusals', 'own') ?? none
-  const meaning = refusalMeaning(words) ?? 'site'
+  const meaning = refusalMeaning(message) ?? 'site'
   count(turn, `submissions_refused_${meaning}`)
   if (meaning === 'site') {
     const times = known.times + 1
-    const rest = Math.min(restMsMax, restMsMin * 2 ** Math.min(10, times - timesMax))
-    const restUntilEpochMs = times < timesMax ? 0 : now + rest
+    const pauseMs = Math.min(pauseMsMax, pauseMsMin * 2 ** Math.min(10, times - timesMax))
+    const restUntilEpochMs = times < timesMax ? 0 : now + pauseMs
     const sinceEpochMs = known.times === 0 ? now : known.sinceEpochMs
     view.put('submitRefusals', 'own', {
       ...known,
       times,
       sinceEpochMs,
-      words: clip(words, 300),
+      words: clip(message, 300),
       restUntilEpochMs,
     })
   } else if (meaning === 'later') {
     const others = tasksHere(turn)
-    const asked = Math.min(tasks, Math.max(1, tasksLeft(turn)))
-    const tasksMax = others + Math.floor(asked / 2)
-    const fewUntilEpochMs = now + (tasksMax === 0 ? noneMs : fewMs)
+    const attempted = Math.min(tasks, Math.max(1, tasksLeft(turn)))
+    const tasksMax = others + Math.floor(attempted / 2)
+    const fewUntilEpochMs = now + (tasksMax === 0 ? noneMs : throttleMs)
     view.put('submitRefusals', 'own', { ...known, tasksMax, fewUntilEpochMs })
   }
 }
 
-/** The scheduler took a tranche, so the site is set up well. The limit on tasks stays. */
+/** Resets the refusal count after the scheduler accepts a tranche. The task limit remains. */
 export function noteTaken({ view }: Turn): void {
   const known = view.get('submitRefusals', 'own')
   if (!known || known.times === 0) return
@@ -63,7 +63,7 @@ export function noteTaken({ view }: Turn): void {
   view.put('submitRefusals', 'own', { ...none, tasksMax, fewUntilEpochMs })
 }
 
-/** [RUN-10] Why the site takes no work, although no operator has drained it. */
+/** [RUN-10] Returns why the site accepts no work although no operator has drained it. */
 export function whyNoWorkTaken({
   view,
   now,
@@ -73,11 +73,14 @@ export function whyNoWorkTaken({
 }): { readonly sinceEpochMs: number; readonly reason: string } | undefined {
   const known = view.get('submitRefusals', 'own')
   if (!known || known.restUntilEpochMs <= now) return undefined
-  const { times, sinceEpochMs, words } = known
-  return { sinceEpochMs, reason: `its scheduler refused ${times} submissions in a row: ${words}` }
+  const { times, sinceEpochMs, words: message } = known
+  return {
+    sinceEpochMs,
+    reason: `its scheduler rejected ${times} consecutive submissions: ${message}`,
+  }
 }
 
-/** [RUN-10] How many more tasks the scheduler takes now, as far as its refusals show. */
+/** [RUN-10] Returns how many more tasks the scheduler accepts now, judging by its refusals. */
 export function tasksLeft(turn: Turn): number {
   const known = turn.view.get('submitRefusals', 'own')
   if (!known || known.fewUntilEpochMs <= turn.now) return limits.tasksPerJob

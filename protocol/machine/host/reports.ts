@@ -1,5 +1,5 @@
-// Reports changes of tranches to their homes, again until they are answered. Pulses (heartbeat.ts)
-// stand in for reports while nothing changes.
+// Reports tranche changes to their homes, and resends the reports until they are acknowledged.
+// Heartbeats (heartbeat.ts) replace reports while nothing changes.
 
 import type { SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
@@ -11,16 +11,16 @@ import { taskKey } from '../model/tables.ts'
 import { isUp, send, setTimer, type Turn } from '../model/turn.ts'
 import { heartbeatMs, reportMsMax, reportOfTask, retryMsMin } from './records.ts'
 
-/** The revision of a task that has not changed since it was taken. */
+/** The revision of a task that has not changed since it was accepted. */
 const firstRevision = 1
 
-/** The tasks that have changed since the home's last acknowledgement. */
+/** Returns a report of the tasks that have changed since the home's last acknowledgment. */
 export function reportOf(turn: Turn, tranche: HostTranche): Report {
   const tasks: TaskReport[] = []
   for (const task of rangesValues(tranche.tasks)) {
     const known = turn.view.get('hostTasks', taskKey(tranche.id, task))
     if (!known || known.revision <= tranche.ackedRevision) continue
-    // A task that only waits is no news. One that was held or released is.
+    // A queued task is reported only if it has been held or released.
     if (known.state === 'queued' && known.revision === firstRevision) continue
     const { unreturned } = known
     tasks.push({ ...reportOfTask(known), ...(unreturned && { unreturned }) })
@@ -34,17 +34,17 @@ export function reportOf(turn: Turn, tranche: HostTranche): Report {
   return { tranche: tranche.id, revision: tranche.revision, phase, tasks }
 }
 
-/** At the end of a step: sends each home its reports in one message. */
+/** Runs at the end of a step and sends each home its reports in batches. */
 export function reportMarked(turn: Turn): void {
   const byHome = new Map<SiteName, Report[]>()
   for (const id of turn.toReport) {
     const tranche = turn.view.get('hostTranches', id)
     if (!tranche || tranche.phase === 'settled') continue
-    const againMs =
+    const resendMs =
       tranche.directive === 'none'
         ? retryMsMin
         : Math.min(reportMsMax, heartbeatMs(turn, tranche.contract))
-    setTimer(turn, `report/${id}`, turn.now + againMs)
+    setTimer(turn, `report/${id}`, turn.now + resendMs)
     if (!isUp(turn, tranche.home)) continue
     const sent = stampReport(turn, tranche)
     const reports = byHome.get(tranche.home) ?? []
@@ -54,7 +54,7 @@ export function reportMarked(turn: Turn): void {
   for (const [home, reports] of byHome) sendReports(turn, home, reports)
 }
 
-/** No message has more tasks than the largest tranche, so that their details fit into it, too. */
+/** Limits each message to the task count of the largest tranche, so that the task details fit. */
 function sendReports(turn: Turn, home: SiteName, reports: readonly Report[]): void {
   let [group, tasks]: [Report[], number] = [[], 0]
   for (const one of reports) {
@@ -69,8 +69,8 @@ function sendReports(turn: Turn, home: SiteName, reports: readonly Report[]): vo
 }
 
 /**
- * [CONTRACT-3] A report after an answered one gets a new revision, so that late answers to older
- * reports do not count for it.
+ * [CONTRACT-3] Gives the first report after an acknowledgment a new revision, so that late
+ * acknowledgments of older reports do not apply to it.
  */
 function stampReport(turn: Turn, tranche: HostTranche): HostTranche {
   if (tranche.sentEpochMs > 0) return tranche

@@ -1,5 +1,6 @@
-// Carries out a home's orders for single tasks, such as hold or signal: in order, each once, and
-// when the scheduler has the tranche. Answers with those that the scheduler refused.
+// Executes a home's control commands for individual tasks, such as hold or signal: in order, once
+// each, and only after the scheduler has the tranche. The response lists the commands that the
+// scheduler refused.
 
 import { clip } from '../../base/clip.ts'
 import type { SiteName, TrancheId } from '../../base/ids.ts'
@@ -30,96 +31,96 @@ const noneYet: HostOrders = {
   requeued: emptyRanges,
 }
 
-/** [CONTROL-1] */
+/** [CONTROL-1] Queues the new commands of a `control` message. */
 export function onControl(
   turn: Turn,
   from: SiteName,
-  { tranche: id, orders }: MessageOf<'control'>,
+  { tranche: id, orders: commands }: MessageOf<'control'>,
 ): void {
   const tranche = turn.view.get('hostTranches', id)
-  // The hold may not have arrived yet. For a tranche that is over the home drops its orders itself.
+  // The hold may not have arrived yet. For a finished tranche, the home drops the commands itself.
   if (!tranche || tranche.home !== from) return count(turn, 'control_unknown')
   const known = turn.view.get('hostOrders', id) ?? noneYet
   let [last, open] = [known.last, known.open]
-  for (const one of orders) {
+  for (const one of commands) {
     const fits = parseRanges(one.tasks, { last: limits.taskNumberMax })
-    // Our database may be an older copy: then the missing numbers were answered before.
+    // Gaps are allowed: if the local database is stale, the missing numbers were already answered.
     if (one.n <= last || !fits || open.length >= ordersOpenMax) continue
     last = one.n
     open = [...open, one]
   }
   turn.view.put('hostOrders', id, { ...known, last, open })
-  if (last === known.last) answerOrders(turn, tranche)
+  if (last === known.last) acknowledgeCommands(turn, tranche)
   doOrders(turn, id)
 }
 
-function answerOrders(turn: Turn, { id, home }: HostTranche): void {
+function acknowledgeCommands(turn: Turn, { id, home }: HostTranche): void {
   const { through, refused } = turn.view.get('hostOrders', id) ?? noneYet
   send(turn, home, { kind: 'controlled', tranche: id, through, refused })
 }
 
-/** Does the next open order of a tranche. Doing it again changes nothing. */
+/** Executes the next pending command of a tranche. Idempotent. */
 export function doOrders(turn: Turn, id: TrancheId): void {
   const tranche = turn.view.get('hostTranches', id)
-  const orders = turn.view.get('hostOrders', id)
-  const next = orders?.open[0]
-  // After a failure it waits for its timer, even if the home sends the order again.
+  const control = turn.view.get('hostOrders', id)
+  const next = control?.open[0]
+  // After a failure, wait for the retry timer even if the home resends the command.
   const isEarly = (turn.view.get('timers', `order/${id}`) ?? 0) > turn.now
-  if (!tranche || !orders || !next || orders.begun || isEarly) return
+  if (!tranche || !control || !next || control.begun || isEarly) return
   const { phase } = tranche
   if (phase === 'waiting' || phase === 'staging' || phase === 'submitting') return
   if (phase !== 'running') {
-    // The tasks have ended, so no order can change anything.
-    change(turn, 'hostOrders', id, { open: [], through: orders.last })
+    // The tasks have finished, so no command can have any effect.
+    change(turn, 'hostOrders', id, { open: [], through: control.last })
     setTimer(turn, `order/${id}`, undefined)
-    return answerOrders(turn, tranche)
+    return acknowledgeCommands(turn, tranche)
   }
   const tasks = parseRanges(next.tasks, { last: limits.taskNumberMax }) ?? emptyRanges
-  const requeued = next.verb === 'requeue' ? addRanges(orders.requeued, tasks) : orders.requeued
+  const requeued = next.verb === 'requeue' ? addRanges(control.requeued, tasks) : control.requeued
   change(turn, 'hostOrders', id, { begun: true, requeued })
   turn.effects.push({ kind: 'controlTranche', tranche: id, n: next.n })
 }
 
 export function onOrderDone(turn: Turn, event: EventOf<'orderDone'>): void {
-  const { tranche: id, n, words } = event
-  const orders = turn.view.get('hostOrders', id)
+  const { tranche: id, n, words: message } = event
+  const control = turn.view.get('hostOrders', id)
   const tranche = turn.view.get('hostTranches', id)
-  if (!orders || !tranche || !orders.begun || orders.open[0]?.n !== n) return
+  if (!control || !tranche || !control.begun || control.open[0]?.n !== n) return
   const refused =
-    words === ''
-      ? orders.refused
-      : [...orders.refused, { n, words: clip(words, 500) }].slice(-ordersOpenMax)
-  const open = orders.open.slice(1)
+    message === ''
+      ? control.refused
+      : [...control.refused, { n, words: clip(message, 500) }].slice(-ordersOpenMax)
+  const open = control.open.slice(1)
   change(turn, 'hostOrders', id, { refused, open, through: n, begun: false, tries: 0 })
   setTimer(turn, `order/${id}`, undefined)
-  answerOrders(turn, tranche)
+  acknowledgeCommands(turn, tranche)
   doOrders(turn, id)
 }
 
-/** [CONTROL-4] Tries again later, except for a signal. */
+/** [CONTROL-4] Retries a failed command later, unless it is a signal. */
 export function onOrderFailed(turn: Turn, event: EventOf<'orderFailed'>): void {
   const { tranche: id, n, detail } = event
-  const orders = turn.view.get('hostOrders', id)
-  const first = orders?.open[0]
-  if (!orders || !orders.begun || first?.n !== n) return
+  const control = turn.view.get('hostOrders', id)
+  const first = control?.open[0]
+  if (!control || !control.begun || first?.n !== n) return
   count(turn, 'orders_failed')
   if (first.verb === 'signal') return unknownSignal(turn, id, n, detail)
-  const wait = Math.min(retryMsMax, retryMsMin * 2 ** Math.min(10, orders.tries))
-  change(turn, 'hostOrders', id, { begun: false, tries: orders.tries + 1 })
+  const wait = Math.min(retryMsMax, retryMsMin * 2 ** Math.min(10, control.tries))
+  change(turn, 'hostOrders', id, { begun: false, tries: control.tries + 1 })
   setTimer(turn, `order/${id}`, turn.now + wait)
 }
 
 function unknownSignal(turn: Turn, tranche: TrancheId, n: number, why: string): void {
-  const words = `unknown whether the signal arrived, and it is not sent twice: ${why}`
-  onOrderDone(turn, { kind: 'orderDone', at: turn.now, tranche, n, words })
+  const message = `the signal may not have been delivered and will not be resent: ${why}`
+  onOrderDone(turn, { kind: 'orderDone', at: turn.now, tranche, n, words: message })
 }
 
-/** [CONTROL-3] After a start: does a begun order again, except for a signal. */
+/** [CONTROL-3] Repeats an interrupted command after startup, unless it is a signal. */
 export function resumeOrders(turn: Turn, id: TrancheId): void {
-  const orders = turn.view.get('hostOrders', id)
-  const first = orders?.open[0]
-  if (!orders || !first || !orders.begun) return
-  if (first.verb === 'signal') return unknownSignal(turn, id, first.n, 'the node was restarted')
+  const control = turn.view.get('hostOrders', id)
+  const first = control?.open[0]
+  if (!control || !first || !control.begun) return
+  if (first.verb === 'signal') return unknownSignal(turn, id, first.n, 'the daemon was restarted')
   change(turn, 'hostOrders', id, { begun: false })
   doOrders(turn, id)
 }
@@ -129,7 +130,7 @@ export function forgetOrders(turn: Turn, id: TrancheId): void {
   setTimer(turn, `order/${id}`, undefined)
 }
 
-/** Tasks that are to be held or placed again by orders that are not done yet. */
+/** Returns the tasks that pending commands will hold or requeue. */
 export function heldBack(turn: Turn, id: TrancheId): Ranges {
   let held = emptyRanges
   for (const { verb, tasks } of turn.view.get('hostOrders', id)?.open ?? []) {
@@ -140,7 +141,7 @@ export function heldBack(turn: Turn, id: TrancheId): Ranges {
   return held
 }
 
-/** Tasks that their owner wants placed again, so that their end is no failure. */
+/** Returns the tasks that the home asked to requeue, whose termination is not a failure. */
 export function requeuedIn(turn: Turn, id: TrancheId): Ranges {
   return turn.view.get('hostOrders', id)?.requeued ?? emptyRanges
 }

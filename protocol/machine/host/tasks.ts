@@ -1,5 +1,5 @@
-// Follows single tasks at the host, from what the scheduler reports: running, ended, results
-// stored. Only an end that was seen ends a task [RUN-1].
+// Tracks individual tasks at the host from the scheduler's reports: running, finished, results
+// stored. A task ends only when its end has been observed [RUN-1].
 
 import { clip } from '../../base/clip.ts'
 import type { TrancheId } from '../../base/ids.ts'
@@ -22,7 +22,7 @@ import {
 } from './records.ts'
 import { requeuedIn } from './task-control.ts'
 
-/** So many missing outputs of a task are named. */
+/** Maximum number of missing outputs listed per task. */
 const missingMax = 8
 const missingBytesMax = 256
 
@@ -68,8 +68,8 @@ function observe(turn: Turn, seen: ObservedTask): void {
     releaseSlots(turn, tranche.contract, 0, -1)
     return changeTranche(turn, tranche.id)
   }
-  const { exitCode, startedEpochMs, endedEpochMs, words = '' } = seen.status
-  // [RUN-6] A task that this site has stopped was not cancelled by its user.
+  const { exitCode, startedEpochMs, endedEpochMs, words: message = '' } = seen.status
+  // [RUN-6] A task that this site stopped must not be reported as cancelled by its user.
   const notice = tranche.notice || (before === 'queued' ? tranche.givenBack : undefined)
   const noticed = notice !== undefined && notice !== '' && seen.status.how === 'cancelled'
   const isAgain =
@@ -95,7 +95,7 @@ function observe(turn: Turn, seen: ObservedTask): void {
     ...(ran && measured(seen.status)),
     state: collect ? 'collecting' : 'ended',
     how,
-    detail: noticed ? notice : isTheSites(how) ? clip(words, 500) : task.detail,
+    detail: noticed ? notice : isCausedBySite(how) ? clip(message, 500) : task.detail,
     exit_code: exitCode,
     started_ms: ran ? startedEpochMs : 0,
     ended_ms: ran ? endedEpochMs : 0,
@@ -112,8 +112,8 @@ function observe(turn: Turn, seen: ObservedTask): void {
   }
 }
 
-/** Its owner reads why. */
-function isTheSites(how: TaskReport['how']): boolean {
+/** Returns whether the site caused the task's end, in which case its owner is shown the reason. */
+function isCausedBySite(how: TaskReport['how']): boolean {
   return how === 'stopped' || how === 'lost'
 }
 
@@ -135,19 +135,19 @@ function isCount(value: number | undefined): value is number {
 }
 
 /**
- * [CONTROL-5] Cancels a held task that our records do not know: the database is an older copy.
- * Nobody could release that task.
+ * [CONTROL-5] Cancels a held task that has no record because the database is stale. Such a task
+ * could never be released.
  */
 function cancelLost(turn: Turn, { tranche }: ObservedTask): void {
-  const isAsked = turn.effects.some(
+  const isRequested = turn.effects.some(
     (effect) => effect.kind === 'cancelTranche' && effect.tranche === tranche,
   )
-  if (!isAsked) turn.effects.push({ kind: 'cancelTranche', tranche })
+  if (!isRequested) turn.effects.push({ kind: 'cancelTranche', tranche })
 }
 
 export function onTaskCollected(turn: Turn, event: EventOf<'taskCollected'>): void {
   const { tree, treeBytes: tree_bytes, unreturned, how } = event
-  // A released home does not know `unreturned`. It fails the task for a missing output instead.
+  // Homes of released versions ignore `unreturned`, and fail the task for a missing output instead.
   const names = unreturned?.overflow ? [overflowText(unreturned.overflow)] : event.missing
   const missing = names.slice(0, missingMax).map((name) => clip(name, missingBytesMax))
   collected(turn, event, {
@@ -159,10 +159,10 @@ export function onTaskCollected(turn: Turn, event: EventOf<'taskCollected'>): vo
   })
 }
 
-/** The results cannot be read here: the task has run, but its files are lost. */
+/** Marks a task as lost if it ran but its results cannot be read. */
 export function onTaskCollectFailed(turn: Turn, event: EventOf<'taskCollectFailed'>): void {
   count(turn, 'collect_failed')
-  const detail = clip(`its results could not be collected: ${event.detail}`, 500)
+  const detail = clip(`cannot collect the results: ${event.detail}`, 500)
   collected(turn, event, { how: 'lost', detail })
 }
 
@@ -190,14 +190,14 @@ function gatherEnded(turn: Turn, id: TrancheId, index: number): void {
 }
 
 /**
- * Lets the tranche be claimed when its last task has ended. Not before the scheduler has answered
- * the submission: a submission still on its way could start tasks whose files are deleted. `last`
- * is the task that has just ended.
+ * Makes the tranche claimable once its last task has ended. This waits for the scheduler's response
+ * to the submission, which could otherwise start tasks whose files were deleted. `last` is the task
+ * that has just ended.
  */
 export function checkEnd(turn: Turn, id: TrancheId, last = 0): void {
   const tranche = turn.view.get('hostTranches', id)
   if (tranche?.phase !== 'running' || tranche.open > 0) return
-  // Tasks end roughly in order, so an open one is most likely to come soon after `last`.
+  // Tasks end roughly in order, so an unfinished one most likely comes shortly after `last`.
   const before: Ranges = [[0, last]]
   const behind = subtractRanges(tranche.tasks, before)
   for (const tasks of [behind, subtractRanges(tranche.tasks, behind)]) {

@@ -1,8 +1,8 @@
-// Runs a tranche at its host: waits for documents and the home's `go`, stages the inputs, submits
-// to the scheduler, and follows it to its end. README.md has the phases.
+// Runs a tranche at its host: waits for the documents and the home's `go`, stages the inputs,
+// submits to the scheduler, and tracks it to completion. See README.md for the phases.
 //
 // Invariants: nothing is submitted without a `go`. A tranche is submitted under its own name, so
-// that submitting twice starts it once.
+// that submitting it twice starts it only once.
 
 import { unreachable } from '../../base/assert.ts'
 import { clip } from '../../base/clip.ts'
@@ -47,30 +47,31 @@ import { checkEnd } from './tasks.ts'
 const retryMsMax = 60_000
 const stagingTriesMax = 10
 
-/** The documents of a hold. From this site itself they also open the contract. */
+/** Handles the documents of a hold. For local work, they also open the contract. */
 export function onDocuments(turn: Turn, from: SiteName, message: MessageOf<'documents'>): void {
   const { view } = turn
-  // Looked up first, because checking a long note takes time that no stranger should cost us.
+  // Check this first: verifying a long note is expensive, and unsolicited ones must not cost that.
   const awaited = view.get('hostTranches', message.tranche)
   const isAwaited =
     awaited?.home === from && awaited.phase === 'waiting' && rangesSize(awaited.tasks) === 0
   if (from !== turn.self.site && !isAwaited) return
   const job = readJob(message.job)
   if (!job.ok) return count(turn, 'documents_malformed')
-  if (from === turn.self.site) takeOwn(turn, message)
+  if (from === turn.self.site) acceptLocal(turn, message)
   const tranche = view.get('hostTranches', message.tranche)
   const contract = tranche && view.get('hostContracts', tranche.contract)
   if (!tranche || !contract || tranche.home !== from || tranche.phase !== 'waiting') return
   if (rangesSize(tranche.tasks) > 0) return
   const promised = contract.sid === '' ? undefined : view.get('ledgerContracts', contract.sid)
-  const wrong = promised !== undefined && promised.terms.job !== job.value.sid
-  if (wrong || !isAsBid(contract, job.value.document)) return count(turn, 'documents_wrong_job')
+  const isWrongJob = promised !== undefined && promised.terms.job !== job.value.sid
+  if (isWrongJob || !isAsBid(contract, job.value.document))
+    return count(turn, 'documents_wrong_job')
   const { doc, tasks: size } = tranche.committed
   const tasks =
     doc === '' ? ownTasks(message) : trancheTasks(message.document, { doc, tasks: size })
   if (!tasks) return count(turn, 'documents_wrong_tranche')
   const { salt, inputs } = message.document
-  // [INHERIT-5] Only with the owner's signature may others add to the inputs.
+  // [INHERIT-5] Inputs may be added only if the owner's signed job permits it.
   if (inputs && job.value.document.inherits !== 1) return count(turn, 'documents_wrong_inputs')
   if (!jobFits(turn, contract, message.job)) return count(turn, 'documents_too_many')
   // Nothing below can fail.
@@ -100,7 +101,9 @@ export function onDocuments(turn: Turn, from: SiteName, message: MessageOf<'docu
   finishUnstarted(turn, view.get('hostTranches', tranche.id)!, ended)
 }
 
-/** Whether the job is as it was bid for: no larger, and of the owner whose account was chosen. */
+/**
+ * Returns whether the job matches the bid: the same size, and the owner of the selected account.
+ */
 function isAsBid(contract: HostContract, job: JobDocument): boolean {
   return (
     contract.cores === job.cores &&
@@ -114,14 +117,14 @@ function ownTasks(message: MessageOf<'documents'>): Ranges | undefined {
   return parseRanges(message.document.tasks, { last: limits.taskNumberMax })
 }
 
-function takeOwn(turn: Turn, message: MessageOf<'documents'>): void {
+function acceptLocal(turn: Turn, message: MessageOf<'documents'>): void {
   const { view, self } = turn
   if (view.get('hostTranches', message.tranche)) return
   const home = view.get('homeContracts', message.contract)
   const paying = view.get('homeTranches', message.tranche)
   const job = home && documentNow(view, home.job)
   if (!home || !job || !paying || paying.state.kind === 'settled') return
-  // Chosen before the bid is dropped, which keeps an account of the pool for its owner.
+  // Select the account before dropping the bid, so that a pool account stays with its owner.
   const account = accountOf(turn, self.site, { user: job.user, project: job.project ?? '' })
   if (!account.ok) return count(turn, 'contract_not_agreed')
   onAuctionClosed(turn, self.site, home.auction)
@@ -145,16 +148,16 @@ function takeOwn(turn: Turn, message: MessageOf<'documents'>): void {
   takeTranche(turn, contract, { hold: '', id: message.tranche, committed: { doc: '', tasks } })
 }
 
-/** The home's answer to a report: it renews the lease, or ends the tranche. */
+/** Handles the home's acknowledgment of a report, which renews the lease or ends the tranche. */
 export function onAck(turn: Turn, from: SiteName, ack: Ack): void {
   const { view } = turn
   const tranche = view.get('hostTranches', ack.tranche)
   if (!tranche || tranche.home !== from || tranche.phase === 'settled') return
   const taken = parseRanges(ack.taken, { last: limits.taskNumberMax })
   if (!taken) return count(turn, 'ack_malformed')
-  // Directives only get stricter: a `go` that arrives after a later `stop` changes nothing.
+  // Directives only get stricter: a `go` that arrives after a `stop` has no effect.
   const directive = stricter(tranche.directive, directiveOfAck(turn, tranche, ack))
-  // The lease counts from the oldest report that this may answer: it is never too long.
+  // The lease starts at the oldest report that this may acknowledge, so it is never too long.
   const answered = tranche.sentEpochMs > 0 && ack.revision >= tranche.sentRevision
   const leaseUntilEpochMs =
     directive === 'go' && answered
@@ -162,7 +165,7 @@ export function onAck(turn: Turn, from: SiteName, ack: Ack): void {
       : tranche.leaseUntilEpochMs
   const ackedRevision = Math.max(tranche.ackedRevision, Math.min(ack.revision, tranche.revision))
   const sentEpochMs = answered ? 0 : tranche.sentEpochMs
-  const heard = {
+  const updated = {
     ...tranche,
     directive,
     leaseUntilEpochMs,
@@ -170,15 +173,15 @@ export function onAck(turn: Turn, from: SiteName, ack: Ack): void {
     sentEpochMs,
     taken: mergeTaken(tranche, taken),
   }
-  view.put('hostTranches', tranche.id, heard)
-  if (directive !== 'go' && tranche.directive !== directive) stopTranche(turn, heard)
+  view.put('hostTranches', tranche.id, updated)
+  if (directive !== 'go' && tranche.directive !== directive) stopTranche(turn, updated)
   proceed(turn, tranche.id)
   finishIfAccepted(turn, tranche.id, ack.directive === 'lapsed')
-  scheduleGiveUp(turn, tranche.id)
+  scheduleAbandon(turn, tranche.id)
   if (answered) stopReporting(turn, tranche.id)
 }
 
-/** A tranche that the home has acknowledged needs no more reports until something changes. */
+/** Stops reporting an acknowledged tranche until something changes. */
 function stopReporting(turn: Turn, id: TrancheId): void {
   const tranche = turn.view.get('hostTranches', id)
   if (!tranche || tranche.phase === 'settled' || tranche.revision > tranche.ackedRevision) return
@@ -189,16 +192,16 @@ function stopReporting(turn: Turn, id: TrancheId): void {
   if (isLeased && turn.view.get('timers', heartbeat) === undefined) setTimer(turn, heartbeat, next)
 }
 
-/** Results that were taken stay taken: an older answer may arrive after a newer one. */
+/** Fetched results stay fetched, because an older acknowledgment may arrive after a newer one. */
 function mergeTaken({ tasks, taken }: HostTranche, more: Ranges): Ranges {
   return subtractRanges(tasks, subtractRanges(subtractRanges(tasks, taken), more))
 }
 
 /**
- * Sets when the tranche is given up. For one that has not begun, or has ended, answers do not
- * prolong the time: otherwise a home could keep slots and results here without paying.
+ * Schedules the tranche's abandonment. Acknowledgments do not extend the time of an unstarted or
+ * finished tranche, because a home could otherwise occupy slots and storage without paying.
  */
-function scheduleGiveUp(turn: Turn, id: TrancheId): void {
+function scheduleAbandon(turn: Turn, id: TrancheId): void {
   const tranche = turn.view.get('hostTranches', id)
   if (!tranche || tranche.phase === 'settled' || tranche.phase === 'waiting') return
   const since = tranche.endedEpochMs > 0 ? tranche.endedEpochMs : turn.now
@@ -206,8 +209,8 @@ function scheduleGiveUp(turn: Turn, id: TrancheId): void {
 }
 
 /**
- * The home's lease lasts longer than ours, so it cannot have lapsed while ours lives. A home that
- * says so nevertheless, to pay for less, has stopped the tranche.
+ * The home's lease outlasts the host's, so it cannot lapse while the host's is valid. If a home
+ * claims otherwise in order to pay less, treat it as a stop.
  */
 function directiveOfAck(turn: Turn, tranche: HostTranche, { directive }: Ack): Ack['directive'] {
   const early = directive === 'lapsed' && tranche.hold !== '' && leaseLives(turn, tranche)
@@ -218,18 +221,18 @@ const strictness = { none: 0, go: 1, stop: 2, lapsed: 3 } as const
 
 function stricter(
   known: HostTranche['directive'],
-  said: Ack['directive'],
+  received: Ack['directive'],
 ): HostTranche['directive'] {
-  return strictness[said] > strictness[known] ? said : known
+  return strictness[received] > strictness[known] ? received : known
 }
 
-/** Does the next step for a tranche, whatever has happened. Doing it again changes nothing. */
+/** Advances a tranche as far as its state allows. Idempotent. */
 export function proceed(turn: Turn, id: TrancheId): void {
   const tranche = turn.view.get('hostTranches', id)
   if (!tranche) return
   if (tranche.phase === 'waiting') {
     if (rangesSize(tranche.tasks) === 0) {
-      if (tranche.directive === 'go') wantDocuments(turn, tranche)
+      if (tranche.directive === 'go') requestDocuments(turn, tranche)
       else if (tranche.directive !== 'none') finishUnstarted(turn, tranche)
     } else if (tranche.directive === 'go' && leaseLives(turn, tranche)) {
       changeTranche(turn, tranche.id, { phase: 'staging' })
@@ -241,7 +244,7 @@ export function proceed(turn: Turn, id: TrancheId): void {
   claimIfDue(turn, id)
 }
 
-function wantDocuments(turn: Turn, tranche: HostTranche): void {
+function requestDocuments(turn: Turn, tranche: HostTranche): void {
   send(turn, tranche.home, { kind: 'documents_wanted', tranche: tranche.id })
 }
 
@@ -259,7 +262,7 @@ function stopTranche(turn: Turn, tranche: HostTranche): void {
   }
 }
 
-/** Ends a tranche that the scheduler never had. */
+/** Ends a tranche that was never submitted to the scheduler. */
 export function finishUnstarted(
   turn: Turn,
   tranche: HostTranche,
@@ -277,15 +280,15 @@ export function finishUnstarted(
 }
 
 /**
- * [CONTROL-6] All of a tranche is to be held or placed again before the scheduler has it: its tasks
- * go back to the home. Once submitted, one could start before the order is done.
+ * [CONTROL-6] Returns an unsubmitted tranche to the home if all of its tasks are to be held or
+ * requeued. Once submitted, a task could start before the command takes effect.
  */
 export function giveBackHeld(turn: Turn, from: SiteName, id: TrancheId): void {
   const tranche = turn.view.get('hostTranches', id)
   const isUnstarted = tranche?.phase === 'waiting' || tranche?.phase === 'staging'
   if (!tranche || !isUnstarted || tranche.home !== from || rangesSize(tranche.tasks) === 0) return
   if (rangesSize(subtractRanges(tranche.tasks, heldBack(turn, id))) > 0) return
-  finishUnstarted(turn, tranche, 'it was held before it was submitted', 'requeued')
+  finishUnstarted(turn, tranche, 'held before it was submitted to the scheduler', 'requeued')
   doOrders(turn, id)
 }
 
@@ -338,21 +341,21 @@ export function onSubmitted(turn: Turn, event: EventOf<'trancheSubmitted'>): voi
 export function onSubmitRefused(turn: Turn, event: EventOf<'trancheSubmitRefused'>): void {
   const tranche = turn.view.get('hostTranches', event.tranche)
   if (tranche?.phase !== 'submitting') return
-  const words = clip(event.detail, 500) || 'the scheduler refused'
-  finishUnstarted(turn, tranche, words)
-  noteRefused(turn, words, rangesSize(tranche.tasks))
+  const message = clip(event.detail, 500) || 'the scheduler rejected the submission'
+  finishUnstarted(turn, tranche, message)
+  noteRefused(turn, message, rangesSize(tranche.tasks))
 }
 
 /**
- * [RUN-5] Nobody knows whether it was submitted. It is asked for again under the same name, and
- * never counts as failed.
+ * [RUN-5] Retries a submission whose outcome is unknown under the same name. It never counts as
+ * failed.
  */
 export function onSubmitFailed(turn: Turn, event: EventOf<'trancheSubmitFailed'>): void {
   const tranche = turn.view.get('hostTranches', event.tranche)
   if (tranche?.phase === 'submitting') retryLater(turn, tranche, event.detail)
 }
 
-/** After a start: repeats what was begun and has no result. */
+/** Repeats the interrupted operation of a tranche after startup. */
 export function resumeTranche(turn: Turn, tranche: HostTranche): void {
   const { id } = tranche
   switch (tranche.phase) {
@@ -361,7 +364,7 @@ export function resumeTranche(turn: Turn, tranche: HostTranche): void {
     case 'staging':
       return void turn.effects.push({ kind: 'stageTranche', tranche: id })
     case 'submitting':
-      // Its tasks may have ended before the scheduler's answer arrived.
+      // Its tasks may have finished before the scheduler's response arrived.
       turn.effects.push({ kind: 'submitTranche', tranche: id })
       return resumeTasks(turn, tranche)
     case 'running':
