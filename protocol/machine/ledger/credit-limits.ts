@@ -1,5 +1,6 @@
-// Decides which credit limit a member should have, and remembers who set the one that it has. The
-// ledger does not record whether a limit came from the config or from an operator.
+// Determines the credit limit that a member should have, and records the source of its current
+// limit. The ledger does not record whether a limit came from the configuration or from an
+// operator.
 
 import type { SiteName } from '../../base/ids.ts'
 import { zeroMicrocredits, type Microcredits } from '../../base/units.ts'
@@ -16,7 +17,7 @@ export function configuredLimit({ self }: Turn, site: SiteName): Microcredits {
   return self.credit.limits.get(site) ?? self.credit.defaultLimit
 }
 
-/** A line of the config overrides an operator's limit, which overrides the default. */
+/** A configured limit overrides an operator's limit, which overrides the default. */
 export function wantedLimit(
   turn: Turn,
   site: SiteName,
@@ -28,7 +29,7 @@ export function wantedLimit(
     : { limit: configuredLimit(turn, site), source: 'config' }
 }
 
-/** Records the source of the limit that the ledger has now. */
+/** Records the source of the limit that is currently in the ledger. */
 export function noteSource(turn: Turn, site: SiteName, source: Source): void {
   const limit = grantedTo(turn, site) ?? zeroMicrocredits
   const known = turn.view.get('creditSources', site)
@@ -36,7 +37,10 @@ export function noteSource(turn: Turn, site: SiteName, source: Source): void {
   turn.view.put('creditSources', site, { limit, source })
 }
 
-/** At a start, before a reload can change the config that unrecorded limits are compared with. */
+/**
+ * Runs at startup, before a reload can change the configuration that unrecorded limits are compared
+ * with.
+ */
 export function noteSources(turn: Turn): void {
   const prefix = `${turn.self.site}>`
   for (const [key] of Array.from(turn.view.entries('ledgerCredits'))) {
@@ -46,8 +50,8 @@ export function noteSources(turn: Turn): void {
 }
 
 /**
- * A limit from an older version or from a restore has no record. It counts as an operator's unless
- * it equals the configured one, so that no site gets credit that was withdrawn by hand.
+ * A limit from an older version or a restore has no record. It is treated as an operator's unless
+ * it equals the configured one, so that credit withdrawn manually is not granted again.
  */
 function sourceOf(turn: Turn, site: SiteName): Source {
   const granted = grantedTo(turn, site)

@@ -1,6 +1,5 @@
-// Issues the periodic statements of a site's own log: each day the heads that it holds of other
-// logs and the digest of its local work, each month a snapshot. Drops old entries when an operator
-// asks.
+// Issues a site's periodic statements: daily, the stored heads of other logs and the digest of
+// local work; monthly, a snapshot. Prunes old entries at an operator's request.
 
 import { sha256Hex, toHex } from '../../base/crypto.ts'
 import { compareBytes, type Hash, type Sid, type SiteName } from '../../base/ids.ts'
@@ -23,12 +22,14 @@ import { forgetUsage } from './usage-months.ts'
 const soonMs = 60_000
 const headStatementsMax = 4
 const snapshotEveryMs = 30 * dayMs
-const snapshotsKept = 24
-/** So long the records of local work are kept. */
+const snapshotsRetained = 24
+/** Retention period for the records of local work. */
 export const digestDaysKept = 400
-/** Of one day. Further tasks are not in the digest, and are counted. */
+/**
+ * Maximum number of records per day. Further tasks are only counted, not included in the digest.
+ */
 const digestRecordsMax = 1_000_000
-const forgottenAtOnce = 10_000
+const purgeBatchSize = 10_000
 
 export function onStarted(turn: Turn): void {
   const { view, now } = turn
@@ -39,13 +40,15 @@ export function onStarted(turn: Turn): void {
   if (pruned && !pruned.isDone) turn.effects.push({ kind: 'dropEntries', below: pruned.below })
 }
 
-/** Midnight in UTC, and up to half an hour later, which differs from site to site. */
+/** Returns the next midnight UTC plus a site-specific offset of up to 30 minutes. */
 function nextDay({ self, now }: Turn): number {
   const offset = Number.parseInt(sha256Hex(self.site).slice(0, 6), 16) % 1_800_000
   return (dayOf(now) + 1) * dayMs + offset
 }
 
-/** [DAY-1] Waits while nothing may be issued to all. */
+/**
+ * [DAY-1] Issues the daily statements, or retries later if public statements are not allowed yet.
+ */
 export function onDay(turn: Turn): void {
   const { view, now } = turn
   if (whyNoPublicStatements(turn)) return setTimer(turn, 'day/own', now + soonMs)
@@ -57,12 +60,12 @@ export function onDay(turn: Turn): void {
     const issued = issueSnapshot(turn)
     if (!issued.ok) count(turn, `snapshot_refused_${issued.refusal.reason}`)
   }
-  forgetDigests(turn)
+  purgeDigests(turn)
   forgetDocuments(turn)
   forgetUsage(turn)
 }
 
-/** Adds the record of an ended local task to the tree of today. */
+/** Adds the record of a finished local task to today's Merkle tree. */
 export function gatherLocal(turn: Turn, tranche: HostTranche, task: TaskReport): void {
   const { view, now } = turn
   if (tranche.hold !== '' || task.started_ms === 0) return
@@ -97,22 +100,26 @@ function issueDigests(turn: Turn): void {
     .filter(({ day }) => day < dayOf(now))
     .toSorted((a, b) => a.day - b.day)
   for (const { day, frontier } of over) {
-    const said = { day, count: frontier.size, root: toHex(root(frontier)) as Hash }
+    const digest = { day, count: frontier.size, root: toHex(root(frontier)) as Hash }
     const issued = issueStatement(view, self.signer, {
       kind: 'digest',
       to: everybody,
       at: now,
-      ...said,
+      ...digest,
     })
     if (!issued.ok) return count(turn, `digest_refused_${issued.refusal.reason}`)
     view.remove('digestDay', dayKey(day))
-    view.put('digests', dayKey(day), { sid: issued.value.sid, count: said.count, root: said.root })
+    view.put('digests', dayKey(day), {
+      sid: issued.value.sid,
+      count: digest.count,
+      root: digest.root,
+    })
   }
 }
 
-function forgetDigests(turn: Turn): void {
+function purgeDigests(turn: Turn): void {
   const { view, now } = turn
-  let left = forgottenAtOnce
+  let left = purgeBatchSize
   const keys = [...view.entries('digests')].map(([key]) => key).sort(compareBytes)
   for (const key of keys) {
     const known = view.get('digests', key)
@@ -128,7 +135,9 @@ function forgetDigests(turn: Turn): void {
   }
 }
 
-/** Commits to the heads that we hold of other logs. If there are too many, they take turns. */
+/**
+ * Commits to the stored heads of other logs. If there are too many, the selection rotates daily.
+ */
 function issueHeads(turn: Turn): void {
   const { view, self, now } = turn
   const today = dayOf(now)
@@ -137,15 +146,15 @@ function issueHeads(turn: Turn): void {
     .map(([, { origin, size, root: hash }]) => ({ origin, size, root: hash }))
     .toSorted((a, b) => compareBytes(a.origin, b.origin))
   if (all.length === 0) return
-  const room = headStatementsMax * headsMax
-  const first = all.length > room ? (today * room) % all.length : 0
-  const turned = [...all.slice(first), ...all.slice(0, first)].slice(0, room)
-  for (let at = 0; at < turned.length; at += headsMax) {
+  const limit = headStatementsMax * headsMax
+  const first = all.length > limit ? (today * limit) % all.length : 0
+  const rotated = [...all.slice(first), ...all.slice(0, first)].slice(0, limit)
+  for (let at = 0; at < rotated.length; at += headsMax) {
     const issued = issueStatement(view, self.signer, {
       kind: 'heads',
       to: everybody,
       at: now,
-      heads: turned.slice(at, at + headsMax),
+      heads: rotated.slice(at, at + headsMax),
     })
     if (!issued.ok) return count(turn, `heads_refused_${issued.refusal.reason}`)
   }
@@ -163,11 +172,15 @@ interface Snapshot {
   readonly state: Hash
 }
 
-/** [LEDGER-15] The state is that right before the statement. The shell stores its text. */
+/**
+ * [LEDGER-15] Issues a snapshot of the state just before this statement. The daemon stores its
+ * text.
+ */
 function issueSnapshot(turn: Turn): Outcome<Snapshot, NotIssued> {
   const { view, self, now } = turn
   if (whyNoPublicStatements(turn)) {
-    const detail = 'nothing can be said yet: no other site was heard since this node has started'
+    const detail =
+      'cannot issue statements yet: no contact with another site since the daemon started'
     return refuse({ reason: 'not_heard', detail })
   }
   const { size } = openHead(view).frontier
@@ -187,7 +200,7 @@ function issueSnapshot(turn: Turn): Outcome<Snapshot, NotIssued> {
   view.put('snapshots', snapshotKey(size), { sid, index, state, epochMs: now })
   turn.effects.push({ kind: 'storeSnapshot', size, text })
   const keys = [...view.entries('snapshots')].map(([key]) => key).sort(compareBytes)
-  for (const key of keys.slice(0, -snapshotsKept)) view.remove('snapshots', key)
+  for (const key of keys.slice(0, -snapshotsRetained)) view.remove('snapshots', key)
   return ok({ sid, size, state })
 }
 
@@ -213,7 +226,7 @@ export function onSnapshotRequested(turn: Turn, { request }: EventOf<'snapshotRe
   )
 }
 
-/** The shell has checked what it alone can see: the mirrors, and the age of the entries. */
+/** The daemon has already checked what only it can see: the mirrors and the age of the entries. */
 export function onPruneRequested(turn: Turn, event: EventOf<'pruneRequested'>): void {
   const { view, now } = turn
   const { request, below } = event
@@ -229,7 +242,7 @@ export function onPruneRequested(turn: Turn, event: EventOf<'pruneRequested'>): 
   answer(turn, request, { kind: 'done', detail: String(Math.max(below, before)) })
 }
 
-/** [DAY-2] Why these entries may not be dropped; undefined: they may. */
+/** [DAY-2] Returns why these entries cannot be pruned, or undefined if they can. */
 function pruneObstacle(
   { view, self }: Turn,
   {
@@ -242,16 +255,16 @@ function pruneObstacle(
     readonly sites: readonly SiteName[]
   },
 ): string | undefined {
-  const said = view.get('snapshots', snapshotKey(snapshot))
-  if (!said || snapshot < below) {
-    return `no snapshot at or above entry ${below} is known; make one: gridnode ledger snapshot`
+  const snapshotRecord = view.get('snapshots', snapshotKey(snapshot))
+  if (!snapshotRecord || snapshot < below) {
+    return `no snapshot exists at or above entry ${below}; create one with gridnode ledger snapshot`
   }
   for (const site of sites) {
     const agreed = view.get('ledgerReconciled', pairKey(self.site, site))
     if (agreed && agreed.index >= below) continue
     return (
-      `entries below ${below} have statements between this site and ${site}, and the two have ` +
-      `${agreed ? `reconciled last at entry ${agreed.index}` : 'never reconciled'}`
+      `entries below ${below} include statements between this site and ${site}, and the two ` +
+      `${agreed ? `last reconciled at entry ${agreed.index}` : 'have never reconciled'}`
     )
   }
   return undefined

@@ -1,5 +1,5 @@
-// Issues statements to single sites and delivers them until they are acknowledged. Each site's
-// counter says how much it holds, so loss, doubling and reordering of messages do no harm
+// Issues statements to individual sites and resends them until they are acknowledged. Each site's
+// counter reports how many it has received, so lost, duplicated and reordered messages are harmless
 // [DELIVER-1].
 
 import type { SiteName } from '../../base/ids.ts'
@@ -28,27 +28,27 @@ import { wantReceipt } from './receipts.ts'
 import { countingMoney } from './usage-months.ts'
 
 const retryMs = 3_000
-/** A peer that acknowledges nothing is sent these again and again, and no more. */
+/** Maximum number of unacknowledged statements in flight to one peer. */
 const unansweredMax = 512
 
 type PairInput = Extract<StatementInput, { readonly to: SiteName }>
 
-/** Without the time, which is that of the step. */
+/** Omits the timestamp, which is the time of the step. */
 type Unstamped<T> = T extends unknown ? Omit<T, 'at'> : never
 
-/** Issues a statement to one peer: logs it now and delivers it from now on [DELIVER-5]. */
+/** Issues a statement to one peer: logs it and queues it for delivery [DELIVER-5]. */
 export function issue(
   turn: Turn,
   input: Unstamped<PairInput>,
 ): Outcome<Logged, LedgerRefusal | NotReady> {
-  const silent = whyNoStatementsTo(turn, input.to)
-  if (!silent) return issueUnchecked(turn, input)
-  // Once the peer is linked and heard, the caller's timer or `issueOverdue` tries again.
-  if (silent.reason === 'not_heard') reach(turn, input.to)
-  return refuse(silent)
+  const notReady = whyNoStatementsTo(turn, input.to)
+  if (!notReady) return issueUnchecked(turn, input)
+  // Once the peer's counter has arrived, the caller's timer or `issueOverdue` retries.
+  if (notReady.reason === 'not_heard') reach(turn, input.to)
+  return refuse(notReady)
 }
 
-/** As `issue`, where the peer need not be heard: what it holds of our statements is known. */
+/** Like `issue`, but without waiting for the peer's counter, for callers that know its state. */
 export function issueUnchecked(
   turn: Turn,
   input: Unstamped<PairInput>,
@@ -65,26 +65,29 @@ export function issueUnchecked(
   return issued
 }
 
-/** [DELIVER-4] Whether so much waits for this peer that nothing new is begun with it. */
+/** [DELIVER-4] Returns whether the backlog for this peer is too large to start new work with it. */
 export function outboxFull({ view, self }: Turn, peer: SiteName): boolean {
   const waiting = lastIssued(view, self.site, peer) - (view.get('delivery', peer)?.acked ?? 0)
   return waiting >= limits.outboxStatementsPerPeer
 }
 
-/** How a peer's copy of our statements compares with our own log, by the peer's counter. */
+/**
+ * How a peer's copy of this site's statements compares with the local log, by the peer's counter.
+ */
 export type CopyState =
-  /** It holds no more than we do. */
+  /** The peer has no more statements than the local log. */
   | 'level'
-  /** It says that it holds more. */
+  /** The peer claims to have more. */
   | 'ahead'
-  /** It counts statements of an epoch of ours that is over for both. */
+  /** The peer's counter refers to an earlier epoch of this site. */
   | 'behind'
 
 type OnLogged = (logged: Logged<PairStatement>) => void
 
 /**
- * Logs new statements of a peer and hands each to `react`, in order. While the peer says that it
- * holds more of our statements than we do, its own have to wait: they may answer some that we lack.
+ * Logs a peer's new statements and passes each to `react`, in order. While the peer claims to have
+ * more of this site's statements than the local log, its own are deferred, because they may respond
+ * to missing ones.
  */
 export function onStatements(
   turn: Turn,
@@ -93,18 +96,18 @@ export function onStatements(
   react: OnLogged,
 ): CopyState {
   const isClosed = hasClosed(turn, from, message)
-  const standing = acknowledge(turn, from, message)
+  const state = acknowledge(turn, from, message)
   if (message.heard === 0) turn.toDeliver.add(from)
-  if (standing !== 'ahead' || isClosed) {
+  if (state !== 'ahead' || isClosed) {
     for (const note of message.notes) if (!takeStatement(turn, from, note, react)) break
   }
   if (message.notes.length > 0) turn.toDeliver.add(from)
-  return standing
+  return state
 }
 
 /**
- * Whether the peer has closed our old sequence: it holds no statement of the new epoch, in which we
- * have issued none to it. The whole old sequence has been read.
+ * Returns whether the peer has closed this site's old sequence: the old sequence has been read
+ * completely, and the peer's counter is at the start of the new epoch.
  */
 function hasClosed({ view, self }: Turn, peer: SiteName, { have, have_e }: Counter): boolean {
   return (
@@ -115,7 +118,7 @@ function hasClosed({ view, self }: Turn, peer: SiteName, { have, have_e }: Count
   )
 }
 
-/** False when it was refused. Then those after it would be refused, too. */
+/** Returns false if the statement is refused, in which case the following ones would be too. */
 export function takeStatement(turn: Turn, from: SiteName, note: string, react: OnLogged): boolean {
   const { view, self } = turn
   const received = countingMoney(turn, (watched) =>
@@ -135,22 +138,20 @@ export function takeStatement(turn: Turn, from: SiteName, note: string, react: O
   return true
 }
 
-/**
- * [DELIVER-2] Our counter asks for a gap. Any other refusal is trouble, shown to administrators.
- */
+/** [DELIVER-2] The local counter requests a gap. Any other refusal is shown to administrators. */
 function noteTrouble(turn: Turn, from: SiteName, refusal: LedgerRefusal): boolean {
   count(turn, `statement_refused_${refusal.reason}`)
   if (refusal.reason === 'gap') return false
-  // A late statement of an epoch that we have closed changes nothing.
+  // A late statement from a closed epoch has no effect.
   if (refusal.reason === 'wrong_epoch' && refusal.found < refusal.expected) return true
-  const detail = `its statement was refused: ${refusal.reason}`
+  const detail = `its statement was rejected: ${refusal.reason}`
   turn.view.put('troubles', from, { detail, epochMs: turn.now })
   return false
 }
 
 type Counter = Pick<MessageOf<'statements'>, 'have' | 'have_e'>
 
-/** Takes the counter of a peer: how many of our statements it holds. */
+/** Processes a peer's counter: the number of this site's statements that it has received. */
 export function acknowledge(turn: Turn, peer: SiteName, { have, have_e: e }: Counter): CopyState {
   const { view, self } = turn
   const last = directionOf(view, self.site, peer)
@@ -172,7 +173,7 @@ export function acknowledge(turn: Turn, peer: SiteName, { have, have_e: e }: Cou
   return 'level'
 }
 
-/** The peer's counter is known on this connection, so statements are delivered from now on. */
+/** Starts delivery once the peer's counter is known on this connection. */
 function startDelivery(
   turn: Turn,
   peer: SiteName,
@@ -182,7 +183,7 @@ function startDelivery(
   if (!view.get('heardPeers', peer)) noteHeard(turn, peer)
   const link = view.get('links', peer)
   if (!link || link.heard) return
-  // On a new connection the peer may hold less than before: it has lost some.
+  // On a new connection, the peer may report fewer statements than before if it has lost some.
   const acked = Math.min(have, view.get('delivery', peer)?.acked ?? 0)
   view.put('delivery', peer, { acked })
   change(turn, 'links', peer, { heard: true, sentThrough: acked })
@@ -201,14 +202,14 @@ function noteAhead(
   const last = directionOf(view, self.site, peer)
   count(turn, 'ledger_behind_peer')
   const detail =
-    `it says that it holds ${have} statements of ours of epoch ${e}, our ledger has ` +
-    `${last.n} of epoch ${last.e}: if this database is older than what the peer has seen, it is ` +
-    'asked for; nothing more is said to it until then'
+    `it claims to have ${have} statements from this site in epoch ${e}, but the local ledger ` +
+    `has ${last.n} in epoch ${last.e}; the missing statements have been requested in case this ` +
+    'database is stale, and no statements are issued to it until this is resolved'
   view.put('troubles', peer, { detail, epochMs: turn.now })
   return 'ahead'
 }
 
-/** Sends our counter to a peer, and asks for its own. */
+/** Sends the local counter to a peer and requests the peer's counter. */
 export function askCounter(turn: Turn, peer: SiteName): void {
   const link = turn.view.get('links', peer)
   if (!link) return
@@ -220,7 +221,7 @@ export function onPeerUp(turn: Turn, peer: SiteName): void {
   resend(turn, peer)
 }
 
-/** Sends everything again that the peer has not acknowledged. */
+/** Resends everything that the peer has not acknowledged. */
 export function resend(turn: Turn, peer: SiteName): void {
   const link = turn.view.get('links', peer)
   if (!link) return void reach(turn, peer)
@@ -229,19 +230,20 @@ export function resend(turn: Turn, peer: SiteName): void {
   turn.toDeliver.add(peer)
 }
 
-/** At the end of a step: sends the outboxes of all peers that were marked. */
+/** Runs at the end of a step and sends the outboxes of all marked peers. */
 export function deliver(turn: Turn): void {
   const { view, self } = turn
   for (const peer of turn.toDeliver) {
     const link = view.get('links', peer)
-    const said = lastIssued(view, self.site, peer)
+    const issuedCount = lastIssued(view, self.site, peer)
     const acked = view.get('delivery', peer)?.acked ?? 0
-    if (!link && acked < said) reach(turn, peer)
+    if (!link && acked < issuedCount) reach(turn, peer)
     if (!link) continue
     const { n: have, e: have_e } = directionOf(view, peer, self.site)
-    const heard = link.told ? 1 : 0
-    // [DELIVER-3] Until the peer's counter has arrived only our own goes out, and asks for it.
-    const open = Math.max(link.sentThrough, Math.min(said, acked + unansweredMax))
+    const hasCounter = link.told ? 1 : 0
+    // [DELIVER-3] Until the peer's counter arrives, send only the local counter as a request for
+    // it.
+    const open = Math.max(link.sentThrough, Math.min(issuedCount, acked + unansweredMax))
     const last = link.heard ? open : link.sentThrough
     let next = link.sentThrough + 1
     let lost = false
@@ -252,26 +254,22 @@ export function deliver(turn: Turn): void {
         if (note === undefined) lost = true
         else notes.push(note)
       }
-      send(turn, peer, { kind: 'statements', notes, have, have_e, heard })
+      send(turn, peer, { kind: 'statements', notes, have, have_e, heard: hasCounter })
     } while (next <= last)
     if (lost) resendFromLog(turn, peer, acked)
     change(turn, 'links', peer, { sentThrough: last })
-    if (acked < said) setTimer(turn, `deliver/${peer}`, turn.now + retryMs)
+    if (acked < issuedCount) setTimer(turn, `deliver/${peer}`, turn.now + retryMs)
   }
 }
 
-/**
- * The peer had acknowledged these statements and has lost them since: they are read from our log.
- */
+/** Resends statements from the log that the peer acknowledged but has since lost. */
 function resendFromLog(turn: Turn, peer: SiteName, acked: number): void {
   const { view, self } = turn
   const { e } = directionOf(view, self.site, peer)
   turn.effects.push({ kind: 'tellHistory', to: peer, received: { e, n: acked }, cursor: '' })
 }
 
-/**
- * Grants a member the credit that the administrator configured, where it differs from the log.
- */
+/** Grants a member its configured credit limit if the ledger has a different one. */
 export function grantCredit(
   turn: Turn,
   site: SiteName,
@@ -280,7 +278,7 @@ export function grantCredit(
   const { view, self } = turn
   if (site === self.site) return undefined
   const granted = view.get('ledgerCredits', `${self.site}>${site}`)
-  // Only an operator gives credit to a proven liar, and may give it the same as before.
+  // Only an operator can grant credit to a provably dishonest site, even with an unchanged limit.
   if (force === undefined && isFrozen(turn.view, site)) return undefined
   const { limit, source } =
     force === undefined ? wantedLimit(turn, site) : { limit: force, source: 'operator' as const }
@@ -289,10 +287,10 @@ export function grantCredit(
     noteSource(turn, site, source)
     return undefined
   }
-  // The default limit is granted to sites that are linked. No link is made for it.
+  // The default limit is granted only to linked sites; no connection is opened for it.
   const isForAll = force === undefined && !self.credit.limits.has(site)
-  const silent = isForAll ? whyNoStatementsTo(turn, site) : undefined
-  if (silent) return silent
+  const notReady = isForAll ? whyNoStatementsTo(turn, site) : undefined
+  if (notReady) return notReady
   const issued = issue(turn, { kind: 'credit', to: site, limit })
   if (issued.ok) noteSource(turn, site, source)
   return issued.ok ? undefined : issued.refusal

@@ -1,6 +1,6 @@
-// Looks for proofs that a site lied, when a rule refuses one of its statements. The other half of
-// the proof may be in our own log. Its entries are not in memory, so they are read and come back as
-// an event.
+// Searches for proof of misbehavior when a rule refuses a site's statement. The other half of the
+// proof may be in the local log, whose entries are not in memory, so they are read by an effect and
+// returned in an event.
 
 import type { LedgerRefusal } from '../../rules/ledger/ledger.ts'
 import {
@@ -15,7 +15,7 @@ import type { EventOf } from '../model/events.ts'
 import type { Turn } from '../model/turn.ts'
 import { accuse, evidenceKey } from './evidence.ts'
 
-/** [EVIDENCE-5] A statement of another site was refused. */
+/** [EVIDENCE-5] Searches for evidence after another site's statement was refused. */
 export function onStatementRefused(turn: Turn, note: string, refusal: LedgerRefusal): void {
   if (refusal.reason === 'malformed') return accuse(turn, { kind: 'malformed', note })
   const statement = placed(turn, note)
@@ -33,13 +33,15 @@ export function onStatementRefused(turn: Turn, note: string, refusal: LedgerRefu
   }
 }
 
-/** A statement with an old number: it is the same as in our log, or a different one. */
+/** Checks whether a statement with an old number differs from the one in the local log. */
 export function onOldStatement(turn: Turn, note: string): void {
   const statement = placed(turn, note)
   if (statement) compareNumber(turn, note, statement)
 }
 
-/** Undefined also when its author is already proven to have lied in that epoch. */
+/**
+ * Returns undefined if the note is invalid or its author is already proven dishonest in that epoch.
+ */
 function placed({ view }: Turn, note: string): PlacedStatement | undefined {
   const parsed = parseStatement(note)
   const statement = parsed.ok ? parsed.value.statement : undefined
@@ -65,7 +67,7 @@ function searchPrice(turn: Turn, note: string, statement: StatementOf<'usage'>):
   )
 }
 
-/** The sums of the newest claim must not fall. It is kept until the hold ends. */
+/** Totals must not fall below those of the latest claim, which is retained until the hold ends. */
 function searchClaim(turn: Turn, note: string, statement: StatementOf<'usage'>): void {
   const last = turn.view.get('ledgerHolds', statement.hold)?.claims.at(-1)
   if (!last) return

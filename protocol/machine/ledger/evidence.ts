@@ -1,5 +1,5 @@
-// Keeps proofs that a site lied: checks them, issues one statement about each, sends them to all
-// peers, and stops credit for that site. Running work goes on, and debts stay.
+// Handles proofs that a site misbehaved: verifies and stores them, issues one statement about each,
+// sends them to all peers, and freezes the site's credit. Running work continues, and debts remain.
 
 import { compareBytes, type SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
@@ -20,19 +20,21 @@ import type { MessageOf } from '../model/messages.ts'
 import type { CoreTables } from '../model/tables.ts'
 import { change, count, isUp, send, setTimer, type Turn } from '../model/turn.ts'
 
-/** For how many epochs of one site a proof is kept. More would change nothing. */
+/** Maximum number of epochs per site for which a proof is stored. More would change nothing. */
 export const evidencePerSite = 8
 const issueAfterMs = 60_000
-/** How many documents answer one list. The next exchange brings more. */
-const sentAtOnce = 16
-/** After this time a document is sent again, since it may have been lost. */
-const againMs = 60_000
+/** Maximum number of documents sent in response to one list. The next exchange sends more. */
+const batchSize = 16
+/** After this time a document is resent, since it may have been lost. */
+const resendMs = 60_000
 
 export function evidenceKey(accused: SiteName, epoch: number): string {
   return `${accused}/${epoch}`
 }
 
-/** Whether this site has seen a proof that `site` lied, and has given it no credit since. */
+/**
+ * Returns whether there is proof that `site` misbehaved and it has not been granted credit since.
+ */
 export function isFrozen(view: View<CoreTables>, site: SiteName): boolean {
   if (view.get('ledgerFrozen', site)) return true
   return [...view.entries('evidence')].some(
@@ -40,30 +42,30 @@ export function isFrozen(view: View<CoreTables>, site: SiteName): boolean {
   )
 }
 
-/** Keeps a proof that this node has found itself, if it proves something. */
+/** Stores a proof that this site has found, if it is valid. */
 export function accuse(turn: Turn, evidence: Evidence): void {
-  take(turn, encodeEvidence(evidence), '')
+  storeEvidence(turn, encodeEvidence(evidence), '')
 }
 
-/** Two heads of one log have the same size and different roots. */
+/** Reports two heads of one log that have the same size but different roots. */
 export function noteHeads(turn: Turn, first: string, second: string): void {
   accuse(turn, { kind: 'fork_head', first, second })
 }
 
-/** [EVIDENCE-7] Two receipts put different entries at one index of a log. */
+/** [EVIDENCE-7] Reports two receipts that prove different entries at the same index of a log. */
 export function noteInclusions(turn: Turn, first: Included, second: Included): void {
   accuse(turn, { kind: 'fork_leaf', first, second })
 }
 
 export function onEvidence(turn: Turn, from: SiteName, message: MessageOf<'evidence'>): void {
-  const refusal = take(turn, message.document, from)
+  const refusal = storeEvidence(turn, message.document, from)
   if (!refusal) return
   count(turn, `evidence_refused_${refusal.reason}`)
-  // A key that has not reached us yet is not the sender's fault.
+  // The sender is not to blame for a key that has not arrived here yet.
   if (refusal.reason !== 'unknown_site') count(turn, `evidence_false_from_${from}`)
 }
 
-/** Lists the proofs that we have, so that the peer sends those that we lack. */
+/** Sends a list of the stored proofs, so that the peer can send the missing ones. */
 export function sendEvidenceKnown(turn: Turn, to: SiteName): void {
   const known = sortedKeys(turn).map((key) => {
     const { accused, epoch } = turn.view.get('evidence', key)!
@@ -78,30 +80,30 @@ export function onEvidenceKnown(
   message: MessageOf<'evidence_known'>,
 ): void {
   const theirs = new Set(message.known.map(({ accused, epoch }) => evidenceKey(accused, epoch)))
-  const lacking = sortedKeys(turn).filter((key) => !theirs.has(key) && isDue(turn, from, key))
-  for (const key of lacking.slice(0, sentAtOnce)) show(turn, from, key)
+  const missing = sortedKeys(turn).filter((key) => !theirs.has(key) && isDue(turn, from, key))
+  for (const key of missing.slice(0, batchSize)) sendEvidence(turn, from, key)
 }
 
 /**
- * [EVIDENCE-6] Issues the statement a minute after the proof was found, and once a peer was heard.
- * A site whose database is an older copy gets its old proofs again before it knows, and must not
- * use a number twice.
+ * [EVIDENCE-6] Issues the statement one minute after the proof was found, once a peer's counter is
+ * known. A site with a stale database receives its old proofs again before it detects that, and
+ * must not reuse a number.
  */
 export function onEvidenceDue(turn: Turn, key: string): void {
   const { view } = turn
-  const kept = view.get('evidence', key)
-  if (!kept || kept.sid !== '' || kept.accused === turn.self.site) return
+  const stored = view.get('evidence', key)
+  if (!stored || stored.sid !== '' || stored.accused === turn.self.site) return
   if (!whyNoPublicStatements(turn)) issueEvidence(turn, key)
   const isOwed = view.get('evidence', key)?.sid === ''
   if (isOwed) setTimer(turn, `evidence/${key}`, turn.now + issueAfterMs)
 }
 
-/** Whether we have proofs about a site without a statement of ours about them. */
+/** Returns whether any stored proof about a site still lacks its statement. */
 export function hasUnissuedEvidence({ view }: Turn, accused: SiteName): boolean {
   return [...view.entries('evidence')].some(([, one]) => one.accused === accused && one.sid === '')
 }
 
-/** Issues those statements at once: an operator is about to decide about the site. */
+/** Issues those statements immediately, because an operator is about to decide on the site. */
 export function issueEvidenceAbout(turn: Turn, accused: SiteName): void {
   for (const key of sortedKeys(turn)) {
     if (turn.view.get('evidence', key)?.accused === accused) issueEvidence(turn, key)
@@ -118,15 +120,19 @@ function sortedKeys({ view }: Turn): string[] {
   return [...view.entries('evidence')].map(([key]) => key).sort(compareBytes)
 }
 
-/** [EVIDENCE-3] Checks a document and keeps it if it is new; `from` is the peer that sent it. */
-function take(turn: Turn, document: string, from: SiteName | ''): EvidenceRefusal | undefined {
+/** [EVIDENCE-3] Verifies a document and stores it if it is new. `from` is the peer that sent it. */
+function storeEvidence(
+  turn: Turn,
+  document: string,
+  from: SiteName | '',
+): EvidenceRefusal | undefined {
   const { view, self, now } = turn
   const checked = checkEvidence(document, evidenceContext(view))
   if (!checked.ok) return checked.refusal
   const { accused, epoch, kind: proof, doc, what } = checked.value
   const key = evidenceKey(accused, epoch)
   if (from !== '') view.put('evidenceSent', sentKey(from, key), now)
-  // [EVIDENCE-4] The first proof for a site and epoch is enough.
+  // [EVIDENCE-4] One proof per site and epoch is sufficient.
   if (view.get('evidence', key)) return undefined
   if (isFull(turn, accused)) {
     count(turn, 'evidence_full')
@@ -147,25 +153,25 @@ function take(turn: Turn, document: string, from: SiteName | ''): EvidenceRefusa
   if (accused !== self.site) setTimer(turn, `evidence/${key}`, now + issueAfterMs)
   turn.accused.add(accused)
   const links = [...view.entries('links')].map(([peer]) => peer as SiteName).sort(compareBytes)
-  for (const peer of links) if (isDue(turn, peer, key)) show(turn, peer, key)
+  for (const peer of links) if (isDue(turn, peer, key)) sendEvidence(turn, peer, key)
   return undefined
 }
 
 function isFull({ view }: Turn, accused: SiteName): boolean {
-  const kept = [...view.entries('evidence')].map(([, one]) => one)
+  const stored = [...view.entries('evidence')].map(([, one]) => one)
   return (
-    kept.length >= limits.evidenceKept ||
-    kept.filter((one) => one.accused === accused).length >= evidencePerSite
+    stored.length >= limits.evidenceKept ||
+    stored.filter((one) => one.accused === accused).length >= evidencePerSite
   )
 }
 
-/** [LEDGER-14] This statement is what stops the credit, here and for an auditor. */
+/** [LEDGER-14] Issues the statement that freezes the credit, both locally and for an auditor. */
 function issueEvidence(turn: Turn, key: string): void {
   const { view, self, now } = turn
-  const kept = view.get('evidence', key)
-  // No site accuses itself, and a site in quarantine issues nothing.
-  if (!kept || kept.sid !== '' || kept.accused === self.site || isQuarantined(turn)) return
-  const { accused, epoch, proof, doc } = kept
+  const stored = view.get('evidence', key)
+  // A site never accuses itself, and issues nothing while in quarantine.
+  if (!stored || stored.sid !== '' || stored.accused === self.site || isQuarantined(turn)) return
+  const { accused, epoch, proof, doc } = stored
   const issued = issueStatement(view, self.signer, {
     kind: 'evidence',
     to: everybody,
@@ -186,12 +192,12 @@ function sentKey(peer: SiteName, key: string): string {
 
 function isDue({ view, now }: Turn, peer: SiteName, key: string): boolean {
   const sent = view.get('evidenceSent', sentKey(peer, key))
-  return sent === undefined || now - sent >= againMs
+  return sent === undefined || now - sent >= resendMs
 }
 
-function show(turn: Turn, peer: SiteName, key: string): void {
-  const kept = turn.view.get('evidence', key)
-  if (!kept || !isUp(turn, peer)) return
+function sendEvidence(turn: Turn, peer: SiteName, key: string): void {
+  const stored = turn.view.get('evidence', key)
+  if (!stored || !isUp(turn, peer)) return
   turn.view.put('evidenceSent', sentKey(peer, key), turn.now)
-  send(turn, peer, { kind: 'evidence', document: kept.document })
+  send(turn, peer, { kind: 'evidence', document: stored.document })
 }

@@ -1,5 +1,5 @@
-// Shows heads of far logs to the neighbours of their sites, where not all members are linked. So a
-// log that shows its neighbours and its customers different entries is found out.
+// Sends the heads of distant logs to the neighbors of their sites when the federation is not a full
+// mesh. This detects a log that shows different entries to its neighbors and its customers.
 
 import { compareBytes, type SiteName } from '../../base/ids.ts'
 import { rosterOf } from '../links/directory.ts'
@@ -7,11 +7,11 @@ import { isMesh, isNear, reach } from '../links/reach.ts'
 import type { Turn } from '../model/turn.ts'
 import { askHead, originOf, passHeads } from './heads.ts'
 
-/** One visit in so many exchanges, of which there is one in 15 s. */
+/** Number of exchanges per visit. An exchange occurs every 15 s. */
 const visitEvery = 20
-const askAgainMs = 3_600_000
+const refreshMs = 3_600_000
 
-/** [HEAD-5] Called in each exchange; `round` counts them. */
+/** [HEAD-5] Called on each exchange; `round` is the exchange number. */
 export function visitWitness(turn: Turn, round: number): void {
   if (isMesh(turn) || round % visitEvery !== 0) return
   const { view, self } = turn
@@ -26,13 +26,13 @@ export function visitWitness(turn: Turn, round: number): void {
     (site) => site !== of && site !== self.site && isNear(turn, site, of),
   )
   const witness = witnesses[Math.floor(visit / far.length) % witnesses.length]
-  // A site that is not linked is shown them when it is.
+  // A site that is not linked receives the heads once it is.
   if (witness !== undefined && reach(turn, witness)) passHeads(turn, witness)
 }
 
-/** After a receipt from a site that is no neighbour: asks for its head. */
+/** Requests the head of a non-neighbor after receiving a receipt from it. */
 export function holdHead(turn: Turn, site: SiteName): void {
   if (isNear(turn, site)) return
   const seen = turn.view.get('heads', originOf(turn, site) ?? '')?.seenEpochMs ?? 0
-  if (turn.now - seen >= askAgainMs) askHead(turn, site)
+  if (turn.now - seen >= refreshMs) askHead(turn, site)
 }

@@ -1,6 +1,6 @@
-// Witnesses the logs of other sites (C2SP tlog-witness): asks each for its newest head, checks that
-// it continues the stored one, stores it, and only then cosigns it. Witnesses show one another
-// their heads. So a log that shows different sites different entries is found out.
+// Witnesses the logs of other sites (C2SP tlog-witness): requests the latest head of each, verifies
+// that it extends the stored head, stores it, and only then cosigns it. Witnesses exchange their
+// heads, which detects a log that shows different entries to different sites.
 
 import { formatCheckpoint, parseCheckpoint, type Checkpoint } from '../../base/checkpoint.ts'
 import { cosign, openCosignatures } from '../../base/cosignature.ts'
@@ -24,10 +24,13 @@ import { change, count, send, setTimer, type Turn } from '../model/turn.ts'
 import { noteHeads } from './evidence.ts'
 
 const cosignedPerWitness = 4
-/** A log that is up may leave two of its heads unproven for so long before that is shown. */
+/**
+ * Time that a log has to prove two of its heads consistent before the challenge is shown as
+ * overdue.
+ */
 const challengeMs = 3_600_000
 
-/** Asks a peer for its head, with the one that we hold and one that others have shown. */
+/** Requests a peer's head, sending the stored head and any challenged head seen by other sites. */
 export function askHead(turn: Turn, peer: SiteName): void {
   const { view } = turn
   if (view.get('ledgerFrozen', peer)) return
@@ -35,23 +38,23 @@ export function askHead(turn: Turn, peer: SiteName): void {
   if (origin === undefined) return
   const known = view.get('heads', origin)?.note ?? ''
   const also = view.get('challenges', origin)?.note ?? ''
-  // A site that is not linked is asked when it is, if it has a challenge open.
+  // An unlinked site with an open challenge is queried once it is linked.
   if (reach(turn, peer)) send(turn, peer, { kind: 'head_wanted', known, also })
 }
 
-/** Whether the peer's log has yet to prove that two of its heads belong together. */
+/** Returns whether the peer's log has yet to prove that two of its heads are consistent. */
 export function isChallenged(turn: Turn, peer: SiteName): boolean {
   const origin = originOf(turn, peer)
   return origin !== undefined && turn.view.get('challenges', origin) !== undefined
 }
 
-/** The name of the log that a peer writes now, in the newest epoch that we know. */
+/** Returns the name of the peer's log in its latest known epoch. */
 export function originOf({ view, self }: Turn, peer: SiteName): string | undefined {
   const member = view.get('ledgerMembers', peer)
   return member && logOrigin(peer, self.federation, member.epoch)
 }
 
-/** A witness asks for our head. If it holds more of our log than we do, our database is old. */
+/** Handles a witness's request for the local head. A larger known head proves a stale database. */
 export function onHeadWanted(turn: Turn, from: SiteName, message: MessageOf<'head_wanted'>): void {
   const { site, frontier } = openHead(turn.view)
   const roots: { size: number; root: string }[] = []
@@ -63,8 +66,8 @@ export function onHeadWanted(turn: Turn, from: SiteName, message: MessageOf<'hea
       quarantine(
         turn,
         from,
-        `it holds a signed head of ours with ${held.checkpoint.size} entries, ` +
-          `our ledger has ${frontier.size}`,
+        `it has a head with ${held.checkpoint.size} entries signed by this site, but the local ` +
+          `ledger has ${frontier.size}`,
       )
     }
     return held.checkpoint.size
@@ -75,7 +78,9 @@ export function onHeadWanted(turn: Turn, from: SiteName, message: MessageOf<'hea
   turn.effects.push({ kind: 'showHead', to: from, known, also, roots })
 }
 
-/** [DELIVER-8] Answers the witnesses that asked before a head could be shown. */
+/**
+ * [DELIVER-8] Responds to the witnesses whose requests arrived before a head could be published.
+ */
 export function showHeadsOwed(turn: Turn): void {
   for (const [site, message] of Array.from(turn.view.entries('headsOwed'))) {
     turn.view.remove('headsOwed', site)
@@ -83,16 +88,18 @@ export function showHeadsOwed(turn: Turn): void {
   }
 }
 
-/** Our key has signed a head that is not in our log: the log has grown differently since. */
+/**
+ * Enters quarantine when this site's key has signed a head that the local log has diverged from.
+ */
 export function onHeadDenied(turn: Turn, { from, size }: EventOf<'headDenied'>): void {
   quarantine(
     turn,
     from,
-    `it holds a signed head of ours with ${size} entries that are not those ` + 'of our ledger',
+    `it has a head with ${size} entries signed by this site that does not match the local ledger`,
   )
 }
 
-/** [HEAD-1] Stores and cosigns a head that its log has signed and that continues the stored one. */
+/** [HEAD-1] Stores and cosigns a head that is signed by its log and extends the stored head. */
 export function onHead(turn: Turn, from: SiteName, message: MessageOf<'head'>): void {
   const { view, now } = turn
   const held = openedHead(view, message.note)
@@ -102,7 +109,7 @@ export function onHead(turn: Turn, from: SiteName, message: MessageOf<'head'>): 
   const { checkpoint } = held
   const known = view.get('heads', origin)
   if (known && isFork(turn, known, { note: message.note, checkpoint })) return
-  // Answers a question from before we stored the newest head.
+  // This responds to a request sent before the latest head was stored.
   if (message.from !== (known?.size ?? 0) || checkpoint.size < message.from) {
     return count(turn, 'head_stale')
   }
@@ -114,7 +121,7 @@ export function onHead(turn: Turn, from: SiteName, message: MessageOf<'head'>): 
     proof: hashes(message.proof),
   })
   if (!continues) return count(turn, 'head_inconsistent')
-  link(turn, { origin, checkpoint }, message)
+  resolveChallenge(turn, { origin, checkpoint }, message)
   const head: HeldHead = {
     site: from,
     origin,
@@ -124,13 +131,13 @@ export function onHead(turn: Turn, from: SiteName, message: MessageOf<'head'>): 
     seenEpochMs: now,
   }
   view.put('heads', origin, head)
-  // [HEAD-2] An old database may have forgotten what it has cosigned.
+  // [HEAD-2] A stale database may have lost the record of what it cosigned.
   if (isQuarantined(turn)) return
   const line = cosign(formatCheckpoint(checkpoint), turn.self.witness, Math.floor(now / 1_000))
   send(turn, from, { kind: 'cosigned', size: head.size, root: head.root, line })
 }
 
-/** Whether the log has shown two roots for one size. That is kept as evidence. */
+/** Returns whether the log has signed two roots for one size, and stores that as evidence. */
 function isFork(
   turn: Turn,
   known: Pick<HeldHead, 'size' | 'root' | 'note'>,
@@ -143,8 +150,8 @@ function isFork(
   return true
 }
 
-/** Checks that the head also continues the one that another site was shown. */
-function link(
+/** Verifies that the head also extends the challenged head that another site received. */
+function resolveChallenge(
   turn: Turn,
   { origin, checkpoint }: { readonly origin: string; readonly checkpoint: Checkpoint },
   { also, also_proof }: MessageOf<'head'>,
@@ -163,7 +170,7 @@ function link(
   setTimer(turn, `challenge/${origin}`, undefined)
 }
 
-/** Keeps a witness's cosignature on our head, for receipts and for the exported checkpoint. */
+/** Stores a witness's cosignature on the local head, for receipts and the exported checkpoint. */
 export function onCosigned(turn: Turn, from: SiteName, message: MessageOf<'cosigned'>): void {
   const { view, self } = turn
   const rootHash = fromHex(message.root)
@@ -191,11 +198,11 @@ export function witnessVerifiers(view: View<CoreTables>, site: SiteName): Verifi
 }
 
 /**
- * [HEAD-4] Shows a site some of the heads that we hold, in turns. So each log is shown equally
- * often, however many sites there are.
+ * [HEAD-4] Sends a site a rotating subset of the stored heads, so that each log is sent equally
+ * often regardless of the number of sites.
  */
 export function passHeads(turn: Turn, to: SiteName): void {
-  // Only neighbours of a log hold its head, and can compare it.
+  // Only a log's neighbors store its head and can compare it.
   const all = [...turn.view.entries('heads')]
     .map(([, head]) => head)
     .filter(({ site }) => site !== to && isNear(turn, site, to))
@@ -208,13 +215,13 @@ export function passHeads(turn: Turn, to: SiteName): void {
   send(turn, to, { kind: 'heads', notes })
 }
 
-/** [HEAD-3] Heads of third logs, as another site was shown them. */
+/** [HEAD-3] Handles the heads of third-party logs as another site has seen them. */
 export function onHeads(turn: Turn, from: SiteName, message: MessageOf<'heads'>): void {
   const { view, self } = turn
   for (const note of message.notes) {
     const origin = note.slice(0, Math.max(0, note.indexOf('\n')))
     const known = view.get('heads', origin)
-    // A head that we hold was checked when it arrived. Without one there is nothing to compare.
+    // A stored head was verified on arrival. Without a stored head, there is nothing to compare.
     if (known ? known.note === note && known.site !== from : origin !== originOf(turn, self.site)) {
       continue
     }
@@ -232,7 +239,10 @@ export function onHeads(turn: Turn, from: SiteName, message: MessageOf<'heads'>)
   }
 }
 
-/** [HEAD-3] Compares a signed head with the stored one. True when the log has to prove a link. */
+/**
+ * [HEAD-3] Compares a signed head with the stored one. Returns true if the log must prove
+ * consistency.
+ */
 export function compareHead(
   turn: Turn,
   site: SiteName,
@@ -242,11 +252,11 @@ export function compareHead(
   const { origin, size, rootHash } = shown.checkpoint
   const known = view.get('heads', origin)
   if (known && isFork(turn, known, shown)) return false
-  const asked = view.get('challenges', origin)
-  if (asked && isFork(turn, asked, shown)) return false
-  // The log of an epoch that is over grows no more, so nothing can link its heads.
+  const challenge = view.get('challenges', origin)
+  if (challenge && isFork(turn, challenge, shown)) return false
+  // The log of a finished epoch no longer grows, so it cannot prove its heads consistent.
   if (origin !== originOf(turn, site)) return false
-  if (known?.size === size || asked || !known || origin !== originOf(turn, site)) return false
+  if (known?.size === size || challenge || !known || origin !== originOf(turn, site)) return false
   view.put('challenges', origin, {
     site,
     size,
@@ -259,7 +269,7 @@ export function compareHead(
   return true
 }
 
-/** The log has not linked its heads. That is no evidence, but people are shown it. */
+/** Marks an unanswered challenge as overdue. This is not evidence, but it is shown to operators. */
 export function onChallengeDue(turn: Turn, origin: string): void {
   const open = turn.view.get('challenges', origin)
   if (!open) return
@@ -275,7 +285,8 @@ function onOwnHead(turn: Turn, from: SiteName, { origin, size }: Checkpoint): vo
   quarantine(
     turn,
     from,
-    `it holds a signed head of ours with ${size} entries, our ledger has ` + `${frontier.size}`,
+    `it has a head with ${size} entries signed by this site, but the local ledger has ` +
+      `${frontier.size}`,
   )
 }
 
@@ -284,7 +295,7 @@ interface OpenedHead {
   readonly checkpoint: Checkpoint
 }
 
-/** The checkpoint, if a member's log key has signed it, in any of the member's epochs. */
+/** Returns the checkpoint if it is signed by a member's log key, in any of the member's epochs. */
 export function openedHead(view: View<CoreTables>, note: string): OpenedHead | undefined {
   const open = parseNote(note, { bytesMax: headNoteBytesMax })
   const checkpoint = open.ok ? parseCheckpoint(open.value.text) : open

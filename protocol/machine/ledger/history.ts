@@ -1,7 +1,7 @@
-// Reads what another site has lost from our log: the statements between the two sites in the order
-// of their numbers, and the public statements that those refer to. The log is not in memory. So
-// this generator yields the keys to read and is given their values. Invariant: an answer has at
-// most `statementsPerMessage` of each kind, and says whether more follow.
+// Reads the statements that another site has lost from the local log: those between the two sites
+// in sequence order, and the public statements that they refer to. The log is not in memory, so
+// this generator yields the keys to read and receives their values. Invariant: a response has at
+// most `statementsPerMessage` of each kind, and indicates whether more follow.
 
 import { compareBytes, type SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
@@ -12,7 +12,7 @@ import type { Effect } from '../model/effects.ts'
 import type { MessageOf } from '../model/messages.ts'
 import type { CoreTables } from '../model/tables.ts'
 
-type Asked = Extract<Effect, { readonly kind: 'tellHistory' }>
+type HistoryRequest = Extract<Effect, { readonly kind: 'tellHistory' }>
 
 export interface Wanted {
   readonly table: 'ledgerNumbers' | 'ledgerEntries'
@@ -21,13 +21,13 @@ export interface Wanted {
 
 export type Reading<T> = Generator<Wanted, T, unknown>
 
-/** Yields the keys to read in the log; undefined stands for a missing entry. */
+/** Yields the log keys to read. The caller passes undefined for a missing entry. */
 export function* historyFor(
   view: View<CoreTables>,
-  { to, issued, received, cursor }: Asked,
+  { to, issued, received, cursor }: HistoryRequest,
 ): Reading<MessageOf<'history'>> {
   const { site } = openHead(view)
-  const own = issued ? yield* sequenceAfter(view, to, site, issued) : untold
+  const own = issued ? yield* sequenceAfter(view, to, site, issued) : notRequested
   const ours = yield* sequenceAfter(view, site, to, received)
   const keys = publicKeys(view, to).filter((key) => compareBytes(key, cursor) > 0)
   const page = keys.slice(0, limits.statementsPerMessage)
@@ -49,7 +49,7 @@ export function* historyFor(
   }
 }
 
-const untold = { notes: [], isEnd: false, isPruned: false }
+const notRequested = { notes: [], isEnd: false, isPruned: false }
 
 function* sequenceAfter(
   view: View<CoreTables>,
@@ -66,7 +66,7 @@ function* sequenceAfter(
     }
     const note = yield* noteAt(numberKey(from, to, { e, n: n + 1 }))
     if (note === 'pruned') return { notes, isEnd: false, isPruned: true }
-    // An epoch may have ended without a statement to this site.
+    // An epoch may have ended without any statement to this site.
     if (note === undefined) [e, n] = [e + 1, 0]
     else {
       notes.push(note)
@@ -76,7 +76,7 @@ function* sequenceAfter(
   return { notes, isEnd: true, isPruned: false }
 }
 
-/** `pruned`: the entry was dropped. */
+/** Returns `pruned` if the entry has been pruned. */
 function* noteAt(key: string): Reading<string | undefined> {
   const index = yield { table: 'ledgerNumbers', key }
   if (typeof index !== 'number') return undefined
@@ -84,7 +84,9 @@ function* noteAt(key: string): Reading<string | undefined> {
   return typeof note === 'string' ? note : 'pruned'
 }
 
-/** Public statements of `to`, and the tariffs of all sites, because contracts refer to them. */
+/**
+ * Returns the keys of the public statements of `to` and of all tariffs, which contracts refer to.
+ */
 function publicKeys(view: View<CoreTables>, to: SiteName): string[] {
   const keys: string[] = []
   for (const [key, { sid }] of view.entries('ledgerPublics')) {

@@ -1,8 +1,8 @@
-// Keeps what single jobs have used and cost, for reports: the newest ones, also when the jobs
-// themselves are forgotten.
+// Records the usage and cost of individual jobs for reports. The newest records are retained even
+// after their jobs are purged.
 //
-// Invariant: while none was dropped, the records of a group's jobs add up to what usage-months.ts
-// has for that group. Both grow in the same step, by the same amounts.
+// Invariant: as long as none has been purged, a group's job records add up to its total in
+// usage-months.ts. Both grow in the same step by the same amounts.
 
 import { compareBytes, type JobId } from '../../base/ids.ts'
 import { clampMicrocredits } from '../../base/units.ts'
@@ -10,20 +10,22 @@ import { addDetails, addUsage, joinTimes, type RunTimes } from '../../rules/jobs
 import type { UsageGroup, UsageMonth } from '../model/log-records.ts'
 import type { Turn } from '../model/turn.ts'
 
-/** The oldest go at the end of a day. Beyond the second bound no new ones are kept. */
-const recordsKept = 50_000
+/**
+ * The oldest records are purged daily down to the first limit. Above the second, none are added.
+ */
+const recordsRetained = 50_000
 const recordsMax = 100_000
 const everyRecord = (): boolean => true
 
 export type UsageSums = Omit<UsageMonth, keyof UsageGroup>
 
-/** A job of our users, and when its tasks ran that are counted; absent: only money has moved. */
+/** A local user's job. `ran` is when the counted tasks ran, and is absent for a pure payment. */
 export interface CountedJob {
   readonly id: string
   readonly ran?: RunTimes
 }
 
-/** `key`: that of the group, which begins with its month. */
+/** `key` is the group's key, which starts with its month. */
 export function addToJob(
   { view }: Pick<Turn, 'view'>,
   { id, ran }: CountedJob,
@@ -56,14 +58,14 @@ export function grown(known: UsageSums, more: UsageSums): UsageSums {
   }
 }
 
-/** At the end of a day. `oldest`: the first month that is kept at all. */
+/** Runs daily. `oldest` is the first month that is retained. */
 export function forgetJobUsage(
   { view }: Pick<Turn, 'view'>,
   oldest: string,
-  kept = recordsKept,
+  retained = recordsRetained,
 ): void {
   const keys = Array.from(view.entries('jobUsage'), ([key]) => key).sort(compareBytes)
-  const over = keys.length - kept
+  const over = keys.length - retained
   for (const [at, key] of keys.entries()) {
     if (at >= over && key >= oldest) return
     view.remove('jobUsage', key)

@@ -1,5 +1,5 @@
-// Keeps what people and programs outside are to be told, until the shell says that it was taken, or
-// given up.
+// Queues notifications for users and external programs until the daemon reports that they were
+// delivered or abandoned.
 
 import { trancheIdOf, type Sid } from '../../base/ids.ts'
 import type { Microcredits } from '../../base/units.ts'
@@ -20,7 +20,7 @@ export function keepNotice(turn: Turn, key: string, notice: Notice): void {
   turn.effects.push({ kind: 'giveNotices' })
 }
 
-/** Notes the final usage of a hold, if somebody here keeps accounts. */
+/** Queues the final usage record of a hold, if usage records are enabled. */
 export function noteFinalUsage(
   turn: Turn,
   hold: HoldRecord,
@@ -47,7 +47,7 @@ export function noteFinalUsage(
 }
 
 export function onNoticeGiven(turn: Turn, { key, epochMs, taken }: EventOf<'noticeGiven'>): void {
-  // A newer one of the same name has to go out, too.
+  // A newer notification with the same key must still be sent.
   if (turn.view.get('notices', key)?.epochMs !== epochMs) return
   turn.view.remove('notices', key)
   count(turn, taken ? 'notices_given' : 'notices_given_up')

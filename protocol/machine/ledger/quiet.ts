@@ -1,5 +1,5 @@
-// Detects that two sites have issued nothing to each other for 30 s, so that they can reconcile
-// their ledgers.
+// Detects when two sites have exchanged no statements for 30 s, so that they can reconcile their
+// ledgers.
 
 import type { SiteName } from '../../base/ids.ts'
 import { lastIssued, nextExpected } from '../../rules/ledger/ledger.ts'
@@ -8,7 +8,7 @@ import { setTimer, type Turn } from '../model/turn.ts'
 
 export const quietMs = 30_000
 
-/** The newest numbers of both sequences. */
+/** Returns the latest sequence numbers in both directions. */
 export function positionOf({ view, self }: Turn, peer: SiteName) {
   return {
     issued: lastIssued(view, self.site, peer),
@@ -30,7 +30,7 @@ export function reconcileRecord(turn: Turn, peer: SiteName): ReconcileRecord {
   )
 }
 
-/** A statement was issued between us and the peer: looks after a while whether it is quiet. */
+/** Schedules an idle check after a statement was exchanged with the peer. */
 export function scheduleReconcile(turn: Turn, peer: SiteName): void {
   const isPlanned = turn.view.get('timers', `reconcile/${peer}`) !== undefined
   if (!isPlanned) checkQuietAgain(turn, peer, quietMs)

@@ -1,6 +1,6 @@
 // Exchanges receipts: proofs that a statement is in its addressee's log (C2SP tlog-proof), so that
-// nobody can deny having received it. The receiver proves statements in groups under one signed
-// head. The author checks each proof, and asks again for missing ones.
+// no site can deny having received it. The receiver proves statements in batches under one signed
+// head. The author verifies each proof and requests missing ones again.
 
 import { fromHex, toHex } from '../../base/crypto.ts'
 import type { SiteName } from '../../base/ids.ts'
@@ -18,18 +18,18 @@ import { count, isUp, send, setTimer, type Turn } from '../model/turn.ts'
 import { holdHead } from './head-visits.ts'
 import { askHead, compareHead, openedHead } from './heads.ts'
 
-/** For so long the statements of one peer are gathered, to be proven under one head. */
-const groupMs = 2_000
-/** So many receipts are owed to one peer at once. It asks again for any further ones. */
+/** Time for which a peer's statements are batched, to be proven under one head. */
+const batchMs = 2_000
+/** Maximum number of receipts owed to one peer. The peer requests any others again. */
 const owedMax = 1_024
-/** So many missing receipts of one peer are remembered. */
-const wantedMax = 20_000
-const askMs = 60_000
-const askAgainMs = 600_000
-/** After this time a receipt is given up. The statement itself is still in both logs. */
-const patienceMs = 30 * 86_400_000
+/** Maximum number of missing receipts tracked per peer. */
+const missingMax = 20_000
+const requestMs = 60_000
+const retryMs = 600_000
+/** After this time a receipt is abandoned. The statement itself remains in both logs. */
+const timeoutMs = 30 * 86_400_000
 
-/** Whether a statement moves money, or begins or ends a promise to pay. */
+/** Returns whether a statement transfers credit, or starts or ends an obligation to pay. */
 export function needsReceipt(statement: PairStatement): boolean {
   switch (statement.kind) {
     case 'hold':
@@ -51,23 +51,24 @@ export function needsReceipt(statement: PairStatement): boolean {
   }
 }
 
-/** We have issued a statement, and want a proof that its addressee has logged it. */
+/** Records that a newly issued statement needs proof that its addressee has logged it. */
 export function wantReceipt(turn: Turn, { statement, sid, note }: Logged<PairStatement>): void {
   if (!needsReceipt(statement)) return
   const { view, now } = turn
   const { to, e, n } = statement
-  const wanted = view.get('receiptsMissing', to) ?? 0
-  if (wanted >= wantedMax) return count(turn, 'receipts_not_wanted')
-  view.put('receiptsMissing', to, wanted + 1)
+  const missing = view.get('receiptsMissing', to) ?? 0
+  if (missing >= missingMax) return count(turn, 'receipts_not_wanted')
+  view.put('receiptsMissing', to, missing + 1)
   view.put('receiptsWanted', receiptKey(to, { e, n }), {
     sid,
     leaf: toHex(leafHash(Buffer.from(note))),
     saidEpochMs: now,
   })
-  if (view.get('timers', `wanted/${to}`) === undefined) setTimer(turn, `wanted/${to}`, now + askMs)
+  if (view.get('timers', `wanted/${to}`) === undefined)
+    setTimer(turn, `wanted/${to}`, now + requestMs)
 }
 
-/** We have logged a peer's statement: its author gets a proof with the next group. */
+/** Queues a proof of a newly logged statement for its author, to be sent with the next batch. */
 export function oweReceipt(turn: Turn, { statement }: Logged<PairStatement>): void {
   if (needsReceipt(statement)) owe(turn, statement.from, [{ e: statement.e, n: statement.n }])
 }
@@ -79,20 +80,20 @@ function owe(turn: Turn, to: SiteName, numbers: readonly ReceiptNumber[]): void 
   const fresh = numbers.filter(({ e, n }) => !known.has(`${e}/${n}`))
   view.put('receiptsOwed', to, [...owed, ...fresh].slice(0, owedMax))
   if (view.get('timers', `receipts/${to}`) !== undefined) return
-  setTimer(turn, `receipts/${to}`, now + groupMs)
+  setTimer(turn, `receipts/${to}`, now + batchMs)
 }
 
-/** Proves all statements of a group under one head. */
+/** Proves all statements of a batch under one head. */
 export function onReceiptsDue(turn: Turn, peer: SiteName): void {
   const { view, now } = turn
   const owed = view.get('receiptsOwed', peer)
   if (!owed) return
-  // [DELIVER-8] The proofs need a new head, and none may be shown yet.
+  // [DELIVER-8] The proofs need a new head, which cannot be published yet.
   if (isUp(turn, peer) && !isQuarantined(turn) && whyNoPublicStatements(turn)) {
-    return setTimer(turn, `receipts/${peer}`, publicFrom(turn) ?? now + groupMs)
+    return setTimer(turn, `receipts/${peer}`, publicFrom(turn) ?? now + batchMs)
   }
   view.remove('receiptsOwed', peer)
-  // A site that is away asks when it is back.
+  // An unreachable site requests its receipts when it reconnects.
   if (!isUp(turn, peer) || isQuarantined(turn)) return
   turn.effects.push({ kind: 'giveReceipts', to: peer, numbers: owed })
 }
@@ -105,29 +106,29 @@ export function onReceiptsWanted(
   if (numbers.length > 0) owe(turn, from, numbers)
 }
 
-/**
- * Asks for receipts that are missing for a while, and gives up those that are missing for a month.
- */
+/** Requests overdue receipts, and abandons those that have been missing for a month. */
 export function onWantedDue(turn: Turn, peer: SiteName): void {
   const { view, now } = turn
   const left: (ReceiptNumber & { readonly saidEpochMs: number })[] = []
-  for (const [key, { saidEpochMs }] of Array.from(view.entries('receiptsWanted'))) {
+  for (const [key, { saidEpochMs: issuedEpochMs }] of Array.from(view.entries('receiptsWanted'))) {
     if (!key.startsWith(`${peer}/`)) continue
     const [e = 0, n = 0] = key
       .slice(peer.length + 1)
       .split('/')
       .map(Number)
-    if (now - saidEpochMs < patienceMs) left.push({ e, n, saidEpochMs })
+    if (now - issuedEpochMs < timeoutMs) left.push({ e, n, saidEpochMs: issuedEpochMs })
     else {
-      forgetWanted(turn, peer, { e, n })
+      removeMissing(turn, peer, { e, n })
       count(turn, 'receipts_given_up')
     }
   }
   if (left.length === 0) return
-  const young = left.map(({ saidEpochMs }) => saidEpochMs + askMs).filter((due) => due > now)
-  setTimer(turn, `wanted/${peer}`, Math.min(now + askAgainMs, ...young))
+  const young = left
+    .map(({ saidEpochMs: issuedEpochMs }) => issuedEpochMs + requestMs)
+    .filter((due) => due > now)
+  setTimer(turn, `wanted/${peer}`, Math.min(now + retryMs, ...young))
   const numbers = left
-    .filter(({ saidEpochMs }) => now - saidEpochMs >= askMs)
+    .filter(({ saidEpochMs: issuedEpochMs }) => now - issuedEpochMs >= requestMs)
     .toSorted((a, b) => a.e - b.e || a.n - b.n)
     .slice(0, receiptNumbersMax)
     .map(({ e, n }) => ({ e, n }))
@@ -140,14 +141,17 @@ export function onPeerUp(turn: Turn, peer: SiteName): void {
   if (turn.view.get('receiptsMissing', peer) !== undefined) onWantedDue(turn, peer)
 }
 
-/** [RECEIPT-1] Checks the proofs. [RECEIPT-2] Compares their heads, like all heads of that log. */
+/**
+ * [RECEIPT-1] Verifies the proofs. [RECEIPT-2] Compares their heads like any other head of that
+ * log.
+ */
 export function onReceipts(turn: Turn, from: SiteName, { proofs }: MessageOf<'receipts'>): void {
   const { view } = turn
   let compared = ''
-  const places: string[] = []
+  const positions: string[] = []
   for (const { e, n, proof: text } of proofs) {
-    const wanted = view.get('receiptsWanted', receiptKey(from, { e, n }))
-    if (!wanted) {
+    const missing = view.get('receiptsWanted', receiptKey(from, { e, n }))
+    if (!missing) {
       count(turn, 'receipts_unknown')
       continue
     }
@@ -158,7 +162,7 @@ export function onReceipts(turn: Turn, from: SiteName, { proofs }: MessageOf<'re
       proof.ok &&
       head?.site === from &&
       verifyInclusion({
-        leafHash: fromHex(wanted.leaf) ?? new Uint8Array(),
+        leafHash: fromHex(missing.leaf) ?? new Uint8Array(),
         index: proof.value.index,
         size: head.checkpoint.size,
         root: head.checkpoint.rootHash,
@@ -171,20 +175,20 @@ export function onReceipts(turn: Turn, from: SiteName, { proofs }: MessageOf<'re
     const shown = { note, checkpoint: head.checkpoint }
     if (note !== compared && compareHead(turn, from, shown)) askHead(turn, from)
     compared = note
-    view.put('receipts', wanted.sid, { peer: from, e, n, index: proof.value.index, proof: text })
-    // [EVIDENCE-7] Another statement may be proven at the same index; only the disk knows.
-    const place = placeKey(head.checkpoint.origin, proof.value.index)
-    view.put('receiptPlaces', `${place}/${wanted.sid}`, 1)
-    places.push(place)
-    forgetWanted(turn, from, { e, n })
+    view.put('receipts', missing.sid, { peer: from, e, n, index: proof.value.index, proof: text })
+    // [EVIDENCE-7] Another statement may be proven at the same index, which only storage can tell.
+    const position = placeKey(head.checkpoint.origin, proof.value.index)
+    view.put('receiptPlaces', `${position}/${missing.sid}`, 1)
+    positions.push(position)
+    removeMissing(turn, from, { e, n })
   }
-  if (places.length > 0) {
+  if (positions.length > 0) {
     holdHead(turn, from)
-    turn.effects.push({ kind: 'readPlaces', site: turn.self.site, places })
+    turn.effects.push({ kind: 'readPlaces', site: turn.self.site, places: positions })
   }
 }
 
-function forgetWanted(turn: Turn, peer: SiteName, number: ReceiptNumber): void {
+function removeMissing(turn: Turn, peer: SiteName, number: ReceiptNumber): void {
   const { view } = turn
   view.remove('receiptsWanted', receiptKey(peer, number))
   const left = (view.get('receiptsMissing', peer) ?? 1) - 1

@@ -1,5 +1,5 @@
-// Keeps the task reports behind each final claim for a limited time after payment, so that a charge
-// can be explained. Invariant: their number is bounded.
+// Retains the task reports behind each final claim for a limited time after payment, so that a
+// charge can be explained. Invariant: their number is bounded.
 
 import { formatDocument } from '../../rules/audit/documents.ts'
 import type { TaskReport } from '../../rules/jobs/run.ts'
@@ -10,9 +10,9 @@ import { documentsKey } from '../model/log-records.ts'
 import { count, type Turn } from '../model/turn.ts'
 
 export const documentDaysKept = 90
-const keptMax = 100_000
+const retainedMax = 100_000
 
-/** Called with each final claim. */
+/** Called for each final claim. */
 export function keepDocuments(
   turn: Turn,
   tranche: HostTranche,
@@ -21,11 +21,11 @@ export function keepDocuments(
   const { view, now } = turn
   const job = view.get('hostJobs', tranche.contract)?.job
   if (job === undefined || tranche.hold === '' || reports.length === 0) return
-  const kept = view.get('documentsCount', 'own') ?? 0
+  const retained = view.get('documentsCount', 'own') ?? 0
   const key = documentsKey(job, tranche.id)
   if (view.get('documentsKept', key) !== undefined) return
-  if (kept >= keptMax) return count(turn, 'documents_not_kept')
-  view.put('documentsCount', 'own', kept + 1)
+  if (retained >= retainedMax) return count(turn, 'documents_not_kept')
+  view.put('documentsCount', 'own', retained + 1)
   view.put('documentsKept', key, now)
   const { salt } = tranche
   view.put('documentLines', key, [
@@ -35,12 +35,12 @@ export function keepDocuments(
 }
 
 export function forgetDocuments({ view, now }: Turn): void {
-  let kept = view.get('documentsCount', 'own') ?? 0
+  let retained = view.get('documentsCount', 'own') ?? 0
   for (const [key, epochMs] of Array.from(view.entries('documentsKept'))) {
     if (now - epochMs < documentDaysKept * dayMs) continue
     view.remove('documentsKept', key)
     view.remove('documentLines', key)
-    kept -= 1
+    retained -= 1
   }
-  view.put('documentsCount', 'own', kept)
+  view.put('documentsCount', 'own', retained)
 }

@@ -1,8 +1,8 @@
-// Keeps what people and projects have spent and what is held for them [ALLOW-3]. The sums come from
-// the books of usage, which move with the ledger.
+// Tracks how much users and projects have spent and how much is reserved for them [ALLOW-3]. The
+// totals derive from the usage records, which follow the ledger.
 //
-// Invariant: `spending` is what the open tranches and the months of usage add up to. It changes
-// with them, and is counted again after a start and when the rules change.
+// Invariant: `spending` equals the sum of the open tranches and the monthly usage. It is updated
+// with them, and recomputed at startup and when the rules change.
 
 import { trancheIdOf, type JobId, type Sid, type SiteName } from '../../base/ids.ts'
 import { monthAfter, monthOf } from '../../base/months.ts'
@@ -19,13 +19,13 @@ import { documentNow } from '../model/current-job.ts'
 import type { HomeTranche } from '../model/home-records.ts'
 import type { Turn } from '../model/turn.ts'
 
-/** What the sums need of a turn. */
-interface Books {
+/** The part of a turn needed to update the totals. */
+interface SpendingWriter {
   readonly view: Turn['view']
   readonly self: Pick<Turn['self'], 'site' | 'people'>
 }
 
-/** What reading them needs of a turn. */
+/** The part of a turn needed to read the totals. */
 export type SpendingReader = Pick<Turn, 'now'> & {
   readonly view: Pick<Turn['view'], 'get' | 'entries'>
   readonly self: Pick<Turn['self'], 'site' | 'people'>
@@ -39,12 +39,15 @@ export interface JobPayer {
 
 const heldNow = 'held'
 
-/** Of a project as a whole, and of a person by themselves or within a project. */
+/** Returns the keys of a project's total and the user's share of it, or of the user alone. */
 export function spendingKeys(payer: Payer, user: string): readonly string[] {
   return payer.isProject ? [`${payer.name}/`, `${payer.name}/${user}`] : [`/${user}`]
 }
 
-/** [ALLOW-1] Of a project's slices only what one person may spend is counted here. */
+/**
+ * [ALLOW-1] Returns the payer. For a project funded by slices, only the per-user limit applies
+ * here.
+ */
 export function payerAt(
   { view, self }: Pick<SpendingReader, 'self'> & { readonly view: Pick<Turn['view'], 'get'> },
   who: JobPayer,
@@ -58,7 +61,7 @@ export function payerAt(
   return { name: sliced, isProject: true, allowance, each: amount }
 }
 
-function add(turn: Books, who: JobPayer, when: string, amount: bigint): void {
+function add(turn: SpendingWriter, who: JobPayer, when: string, amount: bigint): void {
   const payer = payerAt(turn, who)
   if (!payer || amount === 0n) return
   for (const key of spendingKeys(payer, who.user)) {
@@ -67,7 +70,7 @@ function add(turn: Books, who: JobPayer, when: string, amount: bigint): void {
   }
 }
 
-/** After a start, and when the rules have changed. */
+/** Recomputes the totals at startup and after the rules have changed. */
 export function countSpending(turn: Turn): void {
   const { view, self, now } = turn
   for (const [key] of Array.from(view.entries('spending'))) view.remove('spending', key)
@@ -85,21 +88,21 @@ export function countSpending(turn: Turn): void {
   }
 }
 
-/** What of a tranche's cap was not accepted yet. */
+/** Returns the part of a tranche's cap that has not been accepted yet. */
 export function heldFor({ view }: Turn, { cap, hold, ended }: HomeTranche): bigint {
   const accepted = hold === '' ? 0n : (view.get('ledgerHolds', hold)?.accepted ?? ended?.paid ?? 0n)
   return accepted < cap ? cap - accepted : 0n
 }
 
-/** A tranche holds so much more, or less. */
+/** Adjusts the amount reserved by a tranche. `amount` may be negative. */
 export function noteHeld(turn: Turn, { job }: HomeTranche, amount: bigint): void {
   const document = turn.self.people && documentNow(turn.view, job)
   if (document) add(turn, document, heldNow, amount)
 }
 
-/** [ALLOW-3] The ledger has moved an amount for a hold of ours. */
+/** [ALLOW-3] Records an amount that the ledger has transferred for one of this site's holds. */
 export function noteSpent(
-  turn: Books,
+  turn: SpendingWriter,
   { sid, home }: { readonly sid: Sid; readonly home: SiteName },
   month: string,
   amount: bigint,
@@ -112,7 +115,7 @@ export function noteSpent(
   if (tranche.state.kind !== 'settled') add(turn, document, heldNow, -amount)
 }
 
-/** [ALLOW-4] Paid for work at home, by a tranche that is about to end. */
+/** [ALLOW-4] Records the charge for local work of a tranche that is about to end. */
 export function noteOwnSpent(turn: Turn, job: JobId, month: string, amount: bigint): void {
   const document = turn.self.people && documentNow(turn.view, job)
   if (!document) return

@@ -1,8 +1,8 @@
-// Keeps what jobs have used and cost, in sums by month, for reports: jobs themselves are forgotten
-// after some weeks. Two sites do not tell each other names of people.
+// Maintains monthly totals of usage and cost for reports, since jobs themselves are purged after a
+// few weeks. Sites do not share user names with each other.
 //
-// Invariant: an amount is counted when the ledger moves it, in the month of the statement that does
-// so. The sums are therefore those of the invoices, whatever crashes.
+// Invariant: an amount is counted when the ledger transfers it, in the month of that statement. The
+// totals therefore match the invoices, even after a crash.
 
 import { sha256Hex } from '../../base/crypto.ts'
 import { encode } from '../../base/encoding.ts'
@@ -40,32 +40,32 @@ import { change, count, type Turn } from '../model/turn.ts'
 import { addToJob, forgetJobUsage, grown, type CountedJob, type UsageSums } from './job-usage.ts'
 import { noteOwnSpent, noteSpent } from './spending.ts'
 
-const monthsKept = 120
+const monthsRetained = 120
 /**
- * Beyond so many records people are summed as one, unless they have allowances; beyond the second
- * bound only allowances count, and beyond the last one nothing new.
+ * Above the first limit, users without allowances are aggregated. Above the second, only usage
+ * under allowances gets new records. Above the third, no records are added.
  */
 const namedRecordsMax = 50_000
 const recordsMax = 200_000
 const allRecordsMax = 400_000
-/** So many records a day lose the names that no allowance needs any more. */
-const foldedADay = 10_000
+/** Maximum number of records aggregated per day once no allowance needs their user names. */
+const aggregatedPerDay = 10_000
 const everyRecord = (): boolean => true
 
-/** All that counting needs of a turn. */
-interface Books {
+/** The part of a turn needed to count usage. */
+interface UsageWriter {
   readonly view: Turn['view']
   readonly self: Pick<Turn['self'], 'site' | 'people'>
 }
 
-/** Logs a statement by `log`, and counts the amounts that it moves. */
+/** Logs a statement by calling `log`, and counts the amounts that it transfers. */
 export function countingMoney<Logged>(
-  books: Books,
+  writer: UsageWriter,
   log: (view: View<CoreTables>) => Outcome<Logged, LedgerRefusal>,
 ): Outcome<Logged, LedgerRefusal> {
-  const { view, self } = books
+  const { view, self } = writer
   const moves: { readonly hold: HoldRecord; readonly amount: bigint }[] = []
-  let saidEpochMs = 0
+  let issuedEpochMs = 0
   const logged = log({
     ...view,
     put(table, key, value) {
@@ -74,8 +74,8 @@ export function countingMoney<Logged>(
         const amount = hold.accepted - (view.get('ledgerHolds', key)?.accepted ?? 0n)
         if (amount > 0n) moves.push({ hold, amount })
       }
-      // Each statement is noted as the newest of its direction.
-      if (table === 'ledgerDirections') saidEpochMs = (value as Direction).at
+      // Every statement is recorded as the latest of its direction.
+      if (table === 'ledgerDirections') issuedEpochMs = (value as Direction).at
       view.put(table, key, value)
     },
   })
@@ -87,21 +87,21 @@ export function countingMoney<Logged>(
     const job = view.get('homeTranches', trancheIdOf(sid))?.job
     const who =
       home === self.site && job !== undefined
-        ? ownerOf(books, job)
-        : { ...nobody, ...(grant !== '' && { granted: 1 as const }) }
-    const group = { month: monthOf(saidEpochMs), home, site: host, ...who }
+        ? ownerOf(writer, job)
+        : { ...noOwner, ...(grant !== '' && { granted: 1 as const }) }
+    const group = { month: monthOf(issuedEpochMs), home, site: host, ...who }
     add(
-      books,
+      writer,
       group,
       { ...nothing, amount: clampMicrocredits(amount) },
       job === undefined ? undefined : { id: job },
     )
-    noteSpent(books, { sid, home }, group.month, amount)
+    noteSpent(writer, { sid, home }, group.month, amount)
   }
   return logged
 }
 
-/** Counts a task of our user that has ended, at whatever site. */
+/** Counts a local user's task that has finished at any site. */
 export function countOwnTask(
   turn: Turn,
   task: { readonly job: string; readonly host: SiteName },
@@ -112,7 +112,7 @@ export function countOwnTask(
   const isNew = job !== undefined && job.counted === undefined
   const group = { home, site: task.host, ...ownerOf(turn, task.job) }
   const { cores = 1, gpus = 0 } = documentNow(turn.view, task.job) ?? {}
-  // Whatever a host says, the times can be written as dates, one after the other.
+  // Regardless of the host's report, the times must be valid dates and in order.
   const endedEpochMs = Math.min(report.ended_ms, turn.now)
   const startedEpochMs = Math.min(report.started_ms, endedEpochMs)
   const counted = { id: task.job, ran: { startedEpochMs, endedEpochMs, cores } }
@@ -125,7 +125,7 @@ export function countOwnTask(
   }
 }
 
-/** [ALLOW-4] Counts what our user pays for work at home. */
+/** [ALLOW-4] Counts a local user's charge for work at the home. */
 export function countOwnWork(turn: Turn, job: JobId, amount: Microcredits): void {
   const { site } = turn.self
   const month = monthOf(turn.now)
@@ -133,7 +133,7 @@ export function countOwnWork(turn: Turn, job: JobId, amount: Microcredits): void
   noteOwnSpent(turn, job, month, amount)
 }
 
-/** [ALLOW-8] Records a refund in a record of `jobUsage` and in the sums of its group. */
+/** [ALLOW-8] Records a refund in a `jobUsage` record and in the totals of its group. */
 export function countRefund(
   turn: Turn,
   { key, record }: { readonly key: string; readonly record: JobUsage },
@@ -145,7 +145,7 @@ export function countRefund(
   add(turn, { month, home, site, user, project, queue }, more)
 }
 
-/** Counts a task of another site that has ended here. */
+/** Counts a guest task that has finished at this site. */
 export function countGuestTask(
   turn: Turn,
   { id, home, contract }: Pick<HostTranche, 'home' | 'contract'> & { readonly id?: TrancheId },
@@ -160,7 +160,7 @@ export function countGuestTask(
   const isFirst = counted === undefined
   const isNew = isFirst && !isCounted(turn, contract)
   const details = { gpu_s: secondsFrom(report.started_ms, report.ended_ms) * gpus }
-  countTask(turn, { home, site, ...nobody }, report, { isNew, details })
+  countTask(turn, { home, site, ...noOwner }, report, { isNew, details })
   if (isFirst) change(turn, 'hostContracts', contract, { counted: 1 })
   const tranche = id && view.get('hostTranches', id)
   if (tranche && verdictOf(report).kind === 'failed') {
@@ -168,7 +168,7 @@ export function countGuestTask(
   }
 }
 
-/** Whether its job is, by another contract: tasks that are placed here again may have a new one. */
+/** Returns whether the job was counted under another contract, as can happen after a requeue. */
 function isCounted({ view }: Turn, contract: ContractId): boolean {
   const job = view.get('hostJobs', contract)?.job
   for (const [id, known] of view.entries('hostJobs')) {
@@ -177,36 +177,36 @@ function isCounted({ view }: Turn, contract: ContractId): boolean {
   return false
 }
 
-/** At the end of a day. */
+/** Runs daily. */
 export function forgetUsage(turn: Turn): void {
   const { view, now } = turn
-  const oldest = monthAfter(monthOf(now), 1 - monthsKept)
+  const oldest = monthAfter(monthOf(now), 1 - monthsRetained)
   forgetJobUsage(turn, oldest)
   const needed = monthAfter(monthOf(now), 1 - longestPeriodMonths)
   for (const [key] of Array.from(view.entries('topups'))) {
     if (key < needed) view.remove('topups', key)
   }
-  let left = view.howMany('usageMonths', everyRecord) < namedRecordsMax ? 0 : foldedADay
+  let left = view.howMany('usageMonths', everyRecord) < namedRecordsMax ? 0 : aggregatedPerDay
   for (const [key, record] of Array.from(view.entries('usageMonths'))) {
     const { month, user, home, site } = record
     const isFolded = left > 0 && month < needed && user !== '' && user !== '*'
     if (month < oldest || isFolded) view.remove('usageMonths', key)
     if (month < oldest || !isFolded) continue
     left--
-    put(turn, { month, home, site, ...everybody }, record)
+    put(turn, { month, home, site, ...anyOwner }, record)
   }
 }
 
-type Who = Pick<UsageGroup, 'user' | 'project' | 'queue' | 'granted' | 'slice'>
+type UsageOwner = Pick<UsageGroup, 'user' | 'project' | 'queue' | 'granted' | 'slice'>
 
-const nobody: Who = { user: '', project: '', queue: '' }
-const everybody: Who = { user: '*', project: '*', queue: '*' }
+const noOwner: UsageOwner = { user: '', project: '', queue: '' }
+const anyOwner: UsageOwner = { user: '*', project: '*', queue: '*' }
 const anySite = '*' as SiteName
 const nothing: UsageSums = { ...noUsage, failed: 0, amount: zeroMicrocredits }
 
-function ownerOf({ view, self }: Books, job: string): Who {
+function ownerOf({ view, self }: UsageWriter, job: string): UsageOwner {
   const document = documentNow(view, job as never)
-  if (!document) return nobody
+  if (!document) return noOwner
   const { user, project = '', queue = '' } = document
   const isGranted = allocationNamed(self.people, document) !== undefined
   const sliced = slicedProject(self.people, document)
@@ -223,7 +223,7 @@ function secondsFrom(startMs: number, endMs: number): number {
   return Math.max(0, Math.floor((endMs - startMs) / 1_000))
 }
 
-/** False: it has not run. */
+/** Returns false if the task never ran. */
 function countTask(
   turn: Turn,
   group: Omit<UsageGroup, 'month'>,
@@ -250,16 +250,16 @@ function countTask(
   return true
 }
 
-/** `job`: of our user; absent: that is not known. */
-function add(turn: Books, group: UsageGroup, more: UsageSums, job?: CountedJob): void {
+/** `job` is the local user's job, if known. */
+function add(turn: UsageWriter, group: UsageGroup, more: UsageSums, job?: CountedJob): void {
   const { view } = turn
   let [counted, key] = [group, keyFor(group)]
   if (job !== undefined) addToJob(turn, job, { key, group }, more)
   if (!view.get('usageMonths', key)) {
     const many = view.howMany('usageMonths', everyRecord)
-    // Allowances need the names.
+    // Allowances need the user names.
     const isNamed = group.user !== '' && !turn.self.people
-    if (many >= namedRecordsMax && isNamed) counted = { ...group, ...everybody }
+    if (many >= namedRecordsMax && isNamed) counted = { ...group, ...anyOwner }
     key = keyFor(counted)
     if (many >= recordsMax && !view.get('usageMonths', key)) {
       count(turn, 'usage_not_kept')
@@ -271,7 +271,7 @@ function add(turn: Books, group: UsageGroup, more: UsageSums, job?: CountedJob):
   put(turn, counted, more)
 }
 
-function put({ view }: Books, group: UsageGroup, more: UsageSums): void {
+function put({ view }: UsageWriter, group: UsageGroup, more: UsageSums): void {
   const key = keyFor(group)
   const known = view.get('usageMonths', key) ?? nothing
   view.put('usageMonths', key, { ...group, ...grown(known, more) })
