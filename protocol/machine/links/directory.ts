@@ -1,8 +1,8 @@
-// Compares what two sites know of the members and their offers, and sends what the other lacks. In
-// a large federation each exchange covers one page of names, so its cost does not grow
+// Compares two sites' views of the members and their offers, and sends what the other site is
+// missing. In a large federation each exchange covers one page of names, so its cost stays constant
 // [DIRECTORY-4].
 //
-// Invariant: the pages together cover all names that there are or may be.
+// Invariant: the pages together cover all possible names.
 
 import { fromHex, sha256Hex } from '../../base/crypto.ts'
 import { compareBytes, type Hash, type SiteName } from '../../base/ids.ts'
@@ -15,35 +15,35 @@ import type { MessageOf } from '../model/messages.ts'
 import type { CoreTables } from '../model/tables.ts'
 import { send, type Turn } from '../model/turn.ts'
 
-/** Sites after `after`, up to and with `until`, by name; '' stands for no bound. */
+/** Site names after `after`, up to and including `until`. '' means unbounded. */
 export type Page = Pick<MessageOf<'summary'>, 'after' | 'until'>
 
 const offersPerMessageBytes = limits.messageBytes / 2
 
 export const everySite: Page = { after: '', until: '' }
 
-/** All members by name. */
+/** Returns all members, sorted by name. */
 export function rosterOf(view: View<CoreTables>): readonly SiteName[] {
   return view.get('roster', 'own') ?? sortedNames(view)
 }
 
-/** Builds the sorted list of names, which is then kept up to date. */
+/** Builds the sorted list of names, which is then maintained incrementally. */
 export function openRoster(view: View<CoreTables>): void {
   view.put('roster', 'own', sortedNames(view))
 }
 
-/** Adds a new member, whose record must be there. */
+/** Adds a new member. Its record must already exist. */
 export function enterRoster(view: View<CoreTables>, site: SiteName): void {
   const names = view.get('roster', 'own')
-  if (names) view.put('roster', 'own', names.toSpliced(placeBehind(names, site), 0, site))
+  if (names) view.put('roster', 'own', names.toSpliced(upperBound(names, site), 0, site))
 }
 
 function sortedNames(view: View<CoreTables>): SiteName[] {
   return [...view.entries('members')].map(([site]) => site as SiteName).sort(compareBytes)
 }
 
-/** How many of the sorted `names` come before `site` or are `site`. */
-function placeBehind(names: readonly SiteName[], site: string): number {
+/** Returns how many of the sorted `names` are less than or equal to `site`. */
+function upperBound(names: readonly SiteName[], site: string): number {
   let [low, high] = [0, names.length]
   while (low < high) {
     const middle = (low + high) >> 1
@@ -53,26 +53,26 @@ function placeBehind(names: readonly SiteName[], site: string): number {
   return low
 }
 
-/** The index of a member among the sorted names. */
+/** Returns the index of a member in the sorted list of names. */
 export function placeOf(view: View<CoreTables>, site: SiteName): number {
-  return placeBehind(rosterOf(view), site) - 1
+  return upperBound(rosterOf(view), site) - 1
 }
 
-/** The members on a page, by name. */
+/** Returns the members on a page, sorted by name. */
 export function namesOn(view: View<CoreTables>, { after, until }: Page): readonly SiteName[] {
   const names = rosterOf(view)
-  const first = after === '' ? 0 : placeBehind(names, after)
-  return names.slice(first, until === '' ? names.length : placeBehind(names, until))
+  const first = after === '' ? 0 : upperBound(names, after)
+  return names.slice(first, until === '' ? names.length : upperBound(names, until))
 }
 
-/** The first member after `site`, in a circle, that is linked and that `fits`. */
+/** Returns the first linked member after `site` that satisfies `fits`, wrapping around. */
 export function nextUp(
   view: View<CoreTables>,
   site: string,
   fits: (name: SiteName) => boolean,
 ): SiteName | undefined {
   const names = rosterOf(view)
-  const first = placeBehind(names, site)
+  const first = upperBound(names, site)
   for (let step = 0; step < names.length; step++) {
     const name = names[(first + step) % names.length]!
     if (view.get('links', name) && fits(name)) return name
@@ -80,7 +80,7 @@ export function nextUp(
   return undefined
 }
 
-/** [DIRECTORY-4] Page `number` of the members. After the last page comes the first again. */
+/** [DIRECTORY-4] Returns page `number` of the members, wrapping around after the last page. */
 export function pageOf(view: View<CoreTables>, number: number): Page {
   const names = rosterOf(view)
   const pages = Math.ceil(names.length / limits.sitesPerPage)
@@ -92,18 +92,18 @@ export function pageOf(view: View<CoreTables>, number: number): Page {
   }
 }
 
-/** The sequence numbers of the offers that we hold, sorted by site. */
+/** Returns the sequence numbers of the cached offers, sorted by site. */
 export function offerSummary(
   view: View<CoreTables>,
   page: Page,
 ): { site: SiteName; sequence: number }[] {
   return namesOn(view, page).flatMap((site) => {
-    const kept = view.get('offers', site)
-    return kept ? [{ site, sequence: kept.offer.sequence }] : []
+    const cached = view.get('offers', site)
+    return cached ? [{ site, sequence: cached.offer.sequence }] : []
   })
 }
 
-/** Sends `to` the offers of the page that it lacks, in messages of bounded size. */
+/** Sends `to` the offers on the page that it is missing, in messages of bounded size. */
 export function answerSummary(turn: Turn, to: SiteName, message: MessageOf<'summary'>): void {
   const theirs = new Map(message.offers.map(({ site, sequence }) => [site, sequence]))
   let notes: string[] = []
@@ -114,17 +114,17 @@ export function answerSummary(turn: Turn, to: SiteName, message: MessageOf<'summ
     bytes = 0
   }
   for (const site of namesOn(turn.view, message)) {
-    const kept = turn.view.get('offers', site)
-    if (!kept || kept.expiresEpochMs <= turn.now) continue
-    if ((theirs.get(site) ?? 0) >= kept.offer.sequence) continue
-    if (bytes + kept.note.length > offersPerMessageBytes) flush()
-    notes.push(kept.note)
-    bytes += kept.note.length
+    const cached = turn.view.get('offers', site)
+    if (!cached || cached.expiresEpochMs <= turn.now) continue
+    if ((theirs.get(site) ?? 0) >= cached.offer.sequence) continue
+    if (bytes + cached.note.length > offersPerMessageBytes) flush()
+    notes.push(cached.note)
+    bytes += cached.note.length
   }
   flush()
 }
 
-/** One hash over the members on a page, with their keys. */
+/** Returns a hash of the members on a page and their keys. */
 export function membersDigest(view: View<CoreTables>, page: Page): Hash {
   return sha256Hex(
     namesOn(view, page)
@@ -136,16 +136,16 @@ export function membersDigest(view: View<CoreTables>, page: Page): Hash {
   )
 }
 
-/** The message for a name that is no member, with the member that may be meant. */
+/** Returns the error message for an unknown site name, with a suggestion if one is close. */
 export function noMemberText(view: View<CoreTables>, site: string): string {
   const near = nearest(site, rosterOf(view))
   return (
-    `${site} is not a site of this federation; ` +
+    `${site} is not a member of this federation; ` +
     (near === undefined ? 'see gridnode peers' : `did you mean ${near}?`)
   )
 }
 
-/** The key with which a member signs offers, calls, bids and statements. */
+/** Returns the key with which a member signs offers, calls, bids and statements. */
 export function verifierOf(view: View<CoreTables>, site: SiteName): Verifier | undefined {
   const member = view.get('ledgerMembers', site)
   const publicKey = member && fromHex(member.keys.statement)

@@ -1,5 +1,6 @@
-// Tells whether an allocation is newer than its grantee's present epoch [GRANT-3]. A home spends no
-// allocation before its start, so no earlier epoch can have spent such a one.
+// Determines whether an allocation starts after its grantee's current epoch did [GRANT-3]. A home
+// never spends an allocation before its start, so no earlier epoch can have spent such an
+// allocation.
 
 import type { SiteName } from '../../base/ids.ts'
 import { parseStatement } from '../../rules/ledger/statement.ts'
@@ -16,7 +17,10 @@ export function isOfPresentEpoch(
   return epoch === 1 || startsEpochMs > epochStart(view, grantee, epoch)
 }
 
-/** The site dates its genesis itself, so the last sight of an earlier log is a lower bound. */
+/**
+ * A site timestamps its own genesis, so the last sighting of an earlier log serves as a lower
+ * bound.
+ */
 function epochStart(view: Reader, site: SiteName, epoch: number): number {
   let start = Infinity
   for (const note of view.get('members', site)?.renewals ?? []) {

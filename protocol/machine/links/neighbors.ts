@@ -1,11 +1,10 @@
-// Chooses the neighbours of a site: the members that it stays linked to, where there are too many
-// for links to all. Both ends compute the choice from the sorted names of all members [LINK-1].
+// Selects a site's neighbors: the members that it stays linked to when there are too many for a
+// full mesh. Both ends compute the selection from the sorted names of all members [LINK-1].
 //
-// The nearest ones connect all sites in a circle, and the far ones make every way short. A site's
-// neighbours are neighbours of one another, so they find out a log that shows them different
-// entries.
+// Adjacent neighbors connect all sites in a ring, and distant ones keep every path short. A site's
+// neighbors are also linked to one another, so they detect a log that shows them different entries.
 
-/** `one` and `other` are the indexes of two different members among the sorted names. */
+/** `one` and `other` are the indexes of two different members in the sorted list of names. */
 export function areNeighbors(one: number, other: number, members: number): boolean {
   const between = Math.abs(one - other)
   const apart = Math.min(between, members - between)
@@ -13,7 +12,7 @@ export function areNeighbors(one: number, other: number, members: number): boole
   return isPowerOfTwo && (apart === 1 || 4 * apart <= members)
 }
 
-/** The neighbours of the member at the index `own`. */
+/** Returns the neighbors of the member at index `own`. */
 export function neighborsOf<Name>(names: readonly Name[], own: number): Name[] {
   return names.filter((_, at) => areNeighbors(own, at, names.length))
 }

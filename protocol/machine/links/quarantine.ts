@@ -1,13 +1,13 @@
-// Stops a site from issuing anything when its database is older than its statements: it would
-// contradict itself under its own signature. Reading goes on. Only an operator ends the quarantine,
-// with a new epoch (docs/OPERATING.md, Backups).
+// Stops a site from issuing statements when its database is older than statements it has already
+// issued, because it would contradict its own signature. Reads still work. Only an operator can end
+// the quarantine, by starting a new epoch (docs/OPERATING.md, Backups).
 
 import type { SiteName } from '../../base/ids.ts'
 import type { View } from '../../base/tables.ts'
 import type { CoreTables } from '../model/tables.ts'
 import { count, type Turn } from '../model/turn.ts'
 
-/** Begins the quarantine; `peer` has shown the reason. The first reason stays. */
+/** Enters quarantine because of what `peer` presented. The first reason is retained. */
 export function quarantine(turn: Turn, peer: SiteName, detail: string): void {
   if (isQuarantined(turn)) return
   count(turn, 'quarantined')
@@ -15,13 +15,14 @@ export function quarantine(turn: Turn, peer: SiteName, detail: string): void {
   turn.effects.push({ kind: 'alarm', detail: alarmText(peer, detail) })
 }
 
-/** For the log, and for users who ask. */
+/** Returns the quarantine message for the daemon's log and for users. */
 export function alarmText(peer: SiteName, detail: string): string {
   return (
-    `QUARANTINE: ${peer} has shown that this database is older than what this site has said: ` +
-    `${detail}. Nothing is said to anybody any more. Either db/ is an older copy, or a second ` +
-    'copy of this data directory runs somewhere: then stop that one first, for good. Stop this ' +
-    'node; if the newest copy of db/ can be had, put it back, otherwise: gridnode ledger recover'
+    `QUARANTINE: ${peer} has shown that this database is older than statements this site has ` +
+    `issued: ${detail}. No further statements will be issued. Either db/ is an old copy, or a ` +
+    'second copy of this data directory is running elsewhere and must first be stopped ' +
+    'permanently. Stop this daemon and restore the latest copy of db/ if it is available; ' +
+    'otherwise run: gridnode ledger recover'
   )
 }
 

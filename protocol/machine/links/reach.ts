@@ -1,5 +1,5 @@
-// Decides which sites are linked. Links to neighbours are permanent. A link to any other site is
-// made when there is something to send, and dropped when it has been silent for a while.
+// Determines which sites are linked. Links to neighbors are permanent. A link to any other site is
+// opened when there is something to send, and closed after a period of inactivity.
 
 import type { SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
@@ -11,49 +11,50 @@ import { namesOn, placeOf, rosterOf, type Page } from './directory.ts'
 import { areNeighbors, neighborsOf } from './neighbors.ts'
 import { isRecovering } from './readiness.ts'
 
-const awayMsMin = 15_000
-const awayMsMax = 600_000
-/** For sites that work for us, or we for them: a lease has time for many such attempts. */
-const awayMsMaxWorking = 30_000
-/** After a failed link a site counts as possibly gone for so long. */
+const backoffMsMin = 15_000
+const backoffMsMax = 600_000
+/** Maximum backoff for sites with work in progress, so that many attempts fit within a lease. */
+const backoffMsMaxWorking = 30_000
+/** After a failed connection, a site is considered possibly down for this long. */
 const missedMs = 300_000
-const auctionRequestAtOnce = 16
+const closersPerPage = 16
 
 export interface Knowing {
   readonly view: View<CoreTables>
   readonly self: Pick<Self, 'site' | 'linkedToAll'>
 }
 
-/** Whether all members are linked to all. */
+/** Returns whether every member is linked to every other. */
 export function isMesh({ view, self: { linkedToAll = limits.linkedToAll } }: Knowing): boolean {
   return rosterOf(view).length <= linkedToAll
 }
 
-/** [LINK-1] Whether two members are neighbours. Without `other`: whether `site` is ours. */
-export function isNear(knowing: Knowing, site: SiteName, other = knowing.self.site): boolean {
-  const { view } = knowing
+/** [LINK-1] Returns whether two members are neighbors. `other` defaults to this site. */
+export function isNear(context: Knowing, site: SiteName, other = context.self.site): boolean {
+  const { view } = context
   return (
-    isMesh(knowing) ||
+    isMesh(context) ||
     areNeighbors(placeOf(view, site), placeOf(view, other), rosterOf(view).length)
   )
 }
 
-/** All sites that this one stays linked to, sorted by name. */
-export function nearSites(knowing: Knowing): readonly SiteName[] {
-  const names = rosterOf(knowing.view)
-  return isMesh(knowing) ? names : neighborsOf(names, names.indexOf(knowing.self.site))
+/** Returns all sites that this site stays linked to, sorted by name. */
+export function nearSites(context: Knowing): readonly SiteName[] {
+  const names = rosterOf(context.view)
+  return isMesh(context) ? names : neighborsOf(names, names.indexOf(context.self.site))
 }
 
-/** Whether a site is linked, or can be linked as far as we know. */
-export function isThere(knowing: Knowing & Pick<Turn, 'now'>, site: SiteName): boolean {
-  const { view, self, now } = knowing
+/** Returns whether a site is linked or is believed to be reachable. */
+export function isThere(context: Knowing & Pick<Turn, 'now'>, site: SiteName): boolean {
+  const { view, self, now } = context
   if (site === self.site || view.get('links', site) !== undefined) return true
-  if (!view.get('members', site) || isNear(knowing, site)) return false
+  if (!view.get('members', site) || isNear(context, site)) return false
   return (view.get('unreached', site)?.untilEpochMs ?? 0) <= now
 }
 
 /**
- * True when the site is linked. Otherwise a link is begun, if it can be, and `peerCameUp` follows.
+ * Returns true if the site is linked. Otherwise starts connecting, if possible; `peerCameUp`
+ * follows.
  */
 export function reach(turn: Turn, site: SiteName): boolean {
   if (isUp(turn, site)) return true
@@ -61,15 +62,13 @@ export function reach(turn: Turn, site: SiteName): boolean {
   return false
 }
 
-/**
- * [LINK-2] Links again to sites with open work or statements: after a start and in each exchange.
- */
+/** [LINK-2] Reconnects to sites with open work or statements, at startup and on each exchange. */
 export function reachOpen(turn: Turn): void {
   if (isMesh(turn)) return
   for (const site of openWith(turn)) reach(turn, site)
 }
 
-/** [LINK-2] A link has broken, and is made again if something is open with that site. */
+/** [LINK-2] Reconnects a broken link if anything is still open with that site. */
 export function onPeerDown(turn: Turn, site: SiteName): void {
   if (!isNear(turn, site) && openWith(turn).has(site)) reach(turn, site)
 }
@@ -78,35 +77,37 @@ export function onPeerUp({ view }: Turn, site: SiteName): void {
   if (view.get('unreached', site)) view.remove('unreached', site)
 }
 
-/** [LINK-3] Does not try that site for a time that doubles with each attempt. */
+/** [LINK-3] Backs off from an unreachable site for a time that doubles with each attempt. */
 export function onNotReached(turn: Turn, site: SiteName): void {
   const { view, now } = turn
   if (isUp(turn, site) || !view.get('members', site)) return
   const tries = (view.get('unreached', site)?.tries ?? 0) + 1
-  const most = workingWith(turn).has(site) ? awayMsMaxWorking : awayMsMax
-  const untilEpochMs = now + Math.min(most, awayMsMin * 2 ** Math.min(10, tries - 1))
+  const maxMs = workingWith(turn).has(site) ? backoffMsMaxWorking : backoffMsMax
+  const untilEpochMs = now + Math.min(maxMs, backoffMsMin * 2 ** Math.min(10, tries - 1))
   view.put('unreached', site, { tries, untilEpochMs, epochMs: now })
 }
 
-/** Whether a link to the site has failed lately, so that nobody needs to try again. */
+/** Returns whether a connection to the site failed recently, so that no new attempt is needed. */
 export function wasMissed({ view, now }: Turn, site: SiteName): boolean {
   const missed = view.get('unreached', site)
   return missed !== undefined && now < Math.max(missed.untilEpochMs, missed.epochMs + missedMs)
 }
 
 /**
- * [LINK-4] In a new epoch a site begins no work and spends no allocation before the members have
- * closed the old one. So it links to some members of each page only for that.
+ * [LINK-4] In a new epoch, a site starts no work and spends no allocation until the members have
+ * closed the old one. It therefore connects to some members of each page for that purpose alone.
  */
 export function seekClosers(turn: Turn, page: Page): void {
   if (isMesh(turn)) return
   const left = namesOn(turn.view, page).filter(
     (site) => isRecovering(turn.view, site) && !isUp(turn, site) && isThere(turn, site),
   )
-  for (const site of left.slice(0, auctionRequestAtOnce)) reach(turn, site)
+  for (const site of left.slice(0, closersPerPage)) reach(turn, site)
 }
 
-/** Sites with open statements or tranches, or with credit that the config names. */
+/**
+ * Returns the sites with open statements or tranches, or with configured credit not yet granted.
+ */
 function openWith(turn: Turn): Set<SiteName> {
   const { view, self } = turn
   const sites = workingWith(turn)
@@ -128,10 +129,10 @@ function workingWith({ view }: Turn): Set<SiteName> {
   return sites
 }
 
-/** Whether the site does not have the credit yet that our config names for it. */
+/** Returns whether the site has yet to be granted its configured credit limit. */
 function owesCredit({ view, self }: Turn, site: SiteName): boolean {
-  const wanted = self.credit.limits.get(site)
-  if (wanted === undefined || view.get('ledgerFrozen', site)) return false
+  const configured = self.credit.limits.get(site)
+  if (configured === undefined || view.get('ledgerFrozen', site)) return false
   if (view.get('departed', site)) return false
-  return wanted !== (view.get('ledgerCredits', `${self.site}>${site}`)?.limit ?? 0n)
+  return configured !== (view.get('ledgerCredits', `${self.site}>${site}`)?.limit ?? 0n)
 }
