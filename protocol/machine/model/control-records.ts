@@ -1,9 +1,10 @@
-// Records of requests about a job after its submission, and of the orders to hosts that follow from
-// them: `jobOrders`, `trancheOrders` and `children` at the home, `hostOrders` at the host.
+// Records of requests on a submitted job, and of the resulting control commands to hosts, which
+// stored names call "orders": `jobOrders`, `trancheOrders` and `children` at the home, `hostOrders`
+// at the host.
 //
-// Invariants: a task is in `jobs.waiting` only while it may be placed. Tasks that wait for their
-// owner, for other jobs or for a time are in `jobs.parked`. A job without a record here has no
-// parked tasks.
+// Invariants: a task is in `jobs.waiting` only while it is eligible for placement. Tasks that wait
+// for a release, a dependency or a begin time are in `jobs.parked`. A job without a record here has
+// no parked tasks.
 
 import type { JobId, SiteName, TrancheId } from '../../base/ids.ts'
 import { emptyRanges, type Ranges } from '../../base/ranges.ts'
@@ -12,33 +13,36 @@ import type { JobChange, JobRequest, Verb } from '../../rules/jobs/request.ts'
 import type { Wait } from '../../rules/jobs/wait-reason.ts'
 
 export interface JobOrders {
-  /** Tasks that wait for no job and no time any more. They stay here unless the job is altered. */
+  /**
+   * Tasks whose dependencies and begin time are satisfied. They stay here unless the job is
+   * altered.
+   */
   readonly ready: Ranges
-  /** Tasks that the owner holds back. */
+  /** Tasks that the owner has held. */
   readonly held: Ranges
-  /** Tasks to place again that have not ended yet at their hosts. */
+  /** Tasks to requeue that have not yet ended at their hosts. */
   readonly again: Ranges
-  /** Tasks to cancel, where not the whole job is cancelled. */
+  /** Tasks that were cancelled individually rather than with the entire job. */
   readonly dropped: Ranges
   readonly changed: JobChange
   readonly avoid: readonly SiteName[]
-  /** Since when tasks are parked; 0 when none are. */
+  /** Time since which tasks have been parked; 0 if none are. */
   readonly sinceEpochMs: number
-  /** What the parked tasks wait for, or why some were ended; '' for nothing. */
+  /** Message describing what the parked tasks wait for, or why some were cancelled; '' if none. */
   readonly words: string
-  /** The code for what the parked tasks wait for. Old records have only `words`. */
+  /** Reason code for the parked tasks. Old records have only `words`. */
   readonly wait?: Wait
-  /** [LATE-1] Tasks that are held at a host, to be taken back because they would start too late. */
+  /** [LATE-1] Tasks held at a host in order to be recalled, because they would start too late. */
   readonly recalled?: { readonly tasks: Ranges; readonly sinceEpochMs: number }
-  /** [LATE-2] Why no site can keep the times of the job any more, and how many tasks it ended. */
+  /** [LATE-2] Why no site can meet the job's time limits, and how many tasks that has cancelled. */
   readonly missed?: { readonly words: string; readonly tasks: number }
-  /** [JOB-14] What was told of the job, where its numbers do not show that. */
+  /** [JOB-14] Notifications already sent that cannot be inferred from the job's counts. */
   readonly noticed?: readonly NoticeKind[]
-  /** The requests that were done, the newest last. */
+  /** History of completed requests, oldest first. */
   readonly heard: readonly Heard[]
 }
 
-/** One request that was done. */
+/** A completed request. `told` lists the control commands that it caused. */
 export interface Heard {
   readonly nonce: string
   readonly verb: Verb
@@ -46,13 +50,13 @@ export interface Heard {
   readonly epochMs: number
   readonly detail: string
   readonly told: readonly Told[]
-  /** It came with the job itself [JOB-13]. */
+  /** Set if the request was submitted together with the job [JOB-13]. */
   readonly withJob?: true
-  /** The operator who asked; absent: the owner asked. */
+  /** The operator who made the request; absent if the owner did. */
   readonly operator?: string
 }
 
-/** An order that a host got because of a request. */
+/** A control command sent to a host because of a request. `words` is the reason if it failed. */
 export interface Told {
   readonly tranche: TrancheId
   readonly n: number
@@ -67,47 +71,47 @@ export type HostVerb = 'hold' | 'release' | 'suspend' | 'resume' | 'signal' | 'r
 export interface Order {
   readonly n: number
   readonly verb: HostVerb
-  /** Without SIG; '' for other verbs. */
+  /** Signal name without the SIG prefix; '' for other commands. */
   readonly signal: '' | NonNullable<JobRequest['signal']>
   readonly tasks: string
 }
 
-/** At the home: the orders of one tranche that its host has not answered yet. */
+/** At the home: the control commands of one tranche that its host has not acknowledged yet. */
 export interface TrancheOrders {
   readonly last: number
   readonly open: readonly Order[]
 }
 
-/** At the host: the orders of one tranche. */
+/** At the host: the control commands of one tranche. */
 export interface HostOrders {
-  /** Numbers of the newest order received, and of the newest one done or refused. */
+  /** Number of the latest command received; `through` is the latest one completed or refused. */
   readonly last: number
   readonly through: number
-  /** Orders that are not done. `begun`: the first of them is being done. */
+  /** Pending commands. `begun` is set while the first of them is executing. */
   readonly open: readonly Order[]
   readonly begun: boolean
   readonly tries: number
   readonly refused: readonly { readonly n: number; readonly words: string }[]
-  /** Tasks that were ended because their owner asked for it. */
+  /** Tasks that were terminated because the home asked to requeue them. */
   readonly requeued: Ranges
 }
 
-/** Jobs that wait for a job, or for all earlier jobs of one name. */
+/** Jobs that depend on a job, or on all earlier jobs with the same name. */
 export interface Children {
   readonly jobs: readonly JobId[]
-  /** One of them waits for the begin of tasks, or for single tasks. */
+  /** Set if one of them waits for tasks to start, or for individual tasks. */
   readonly eager: boolean
   readonly begunEpochMs: number
 }
 
 export interface OrderTables {
-  /** key job */
+  /** By job: the control state and request history. */
   jobOrders: JobOrders
-  /** key tranche */
+  /** By tranche: unacknowledged control commands at the home. */
   trancheOrders: TrancheOrders
-  /** key tranche */
+  /** By tranche: control commands at the host. */
   hostOrders: HostOrders
-  /** key job, or owner's key/name for jobs that run one at a time */
+  /** By job, or by `owner key/name` for singleton jobs. */
   children: Children
 }
 

@@ -1,4 +1,4 @@
-// A job as it is now: the signed document with the changes that its owner has asked for since.
+// Computes the current state of a job: the signed document with its owner's later changes applied.
 
 import { commonRanges, emptyRanges, subtractRanges, type Ranges } from '../../base/ranges.ts'
 import type { View } from '../../base/tables.ts'
@@ -7,10 +7,10 @@ import type { JobDocument } from '../../rules/jobs/job.ts'
 import type { JobOrders } from './control-records.ts'
 import type { CoreTables } from './tables.ts'
 
-/** A job with the wishes of its owner, which only the home heeds. */
+/** A job with its owner's constraints, which only the home enforces. */
 export type WishedJob = JobDocument & Constraints
 
-/** The job's document, changed as its owner has asked since. */
+/** Returns the job's document with its owner's changes applied. */
 export function documentNow(
   view: Pick<View<CoreTables>, 'get'>,
   job: string,
@@ -25,12 +25,12 @@ export function documentNow(
   return waitsFor && waitsFor.length > 0 ? { ...merged, after: waitsFor } : merged
 }
 
-/** Splits tasks that no host has into those that may be placed and those that must wait. */
+/** Splits unplaced tasks into those that are eligible and those that must wait. */
 export function splitPlaceable(
-  orders: JobOrders | undefined,
+  control: JobOrders | undefined,
   tasks: Ranges,
 ): { readonly free: Ranges; readonly parked: Ranges } {
-  if (!orders) return { free: tasks, parked: emptyRanges }
-  const free = subtractRanges(commonRanges(tasks, orders.ready), orders.held)
+  if (!control) return { free: tasks, parked: emptyRanges }
+  const free = subtractRanges(commonRanges(tasks, control.ready), control.held)
   return { free, parked: subtractRanges(tasks, free) }
 }

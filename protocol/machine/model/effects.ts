@@ -1,6 +1,6 @@
-// The effects of a step: commands to the shell, carried out after the step's writes are durable.
-// After a crash `restart.ts` issues the open ones again. So each effect is idempotent under its
-// name: the tranche, the task or the request.
+// Defines the effects of a step: commands that the daemon executes once the step's writes are
+// durable. After a crash, `restart.ts` reissues the unfinished ones, so each effect must be
+// idempotent for its tranche, task or request.
 
 import type { ContractId, JobId, Sid, SiteName, TrancheId } from '../../base/ids.ts'
 import type { Ranges } from '../../base/ranges.ts'
@@ -11,10 +11,10 @@ import type { Message } from './messages.ts'
 import type { OperatorResponse } from './operator-requests.ts'
 import type { Estimated, Quoted } from './quote-records.ts'
 
-/** An entry of our own log, by its index or by the number of its statement. */
+/** Identifies an entry of the local log by its index or by its statement number. */
 export type EntryName = { readonly index: number } | { readonly number: string }
 
-/** An entry of another log, with the proof that it is there. */
+/** An entry of another site's log, with its inclusion proof. */
 export interface Included {
   /** A signed note. */
   readonly leaf: string
@@ -22,33 +22,33 @@ export interface Included {
   readonly proof: string
 }
 
-/** A statement that may prove a lie together with entries of our log. */
+/** A statement that may prove misbehavior in combination with entries of the local log. */
 export interface EvidenceSearch {
   readonly proof: 'double_number' | 'overcharge' | 'fell'
   readonly note: string
 }
 
-/** What the site's own program for prices is told of a call. */
+/** The description of a call that is passed to the site's pricing program. */
 export interface BidderQuestion {
-  /** '': it is about the price in the offer, for all sites. */
+  /** '' if the query is for the price in the offer, which applies to all sites. */
   readonly home: SiteName | ''
   readonly tasks: number
-  /** Of a task, like memory, graphics processors and walltime. */
+  /** Per task, as are memory, GPUs and walltime. */
   readonly cores: number
   readonly memoryMib: number
   readonly gpus: number
   readonly walltimeSeconds: number
-  /** Tasks that could start at once. */
+  /** Number of tasks that could start immediately. */
   readonly slots: number
-  /** Of the price list: its name, its price of a core-hour, and the factor that the load gives. */
+  /** Name of the price list row, followed by its core-hour price and the load factor. */
   readonly row: string
   readonly coreHour: Microcredits
   readonly factorPermille: number
   readonly coresFree: number
   readonly coresTotal: number
-  /** Tasks that wait at the scheduler. */
+  /** Number of tasks queued at the scheduler. */
   readonly waiting: number
-  /** What the home owes us, with all that is reserved, and the most that it may. */
+  /** The home's debt including reservations, followed by its credit limit. */
   readonly owes: Microcredits
   readonly mayOwe: Microcredits
   readonly reputation: number
@@ -57,22 +57,22 @@ export interface BidderQuestion {
 
 export type Effect =
   | { readonly kind: 'send'; readonly to: SiteName; readonly message: Message }
-  /** Sign our newest head, and prove to a peer that it continues the head that the peer holds. */
+  /** Sign the latest local head, and prove to a peer that it extends the head that the peer has. */
   | {
       readonly kind: 'showHead'
       readonly to: SiteName
-      /** Sizes of two heads that the peer holds, 0 for none; at most the ledger's size. */
+      /** Sizes of two heads that the peer has, or 0 for none; at most the ledger's size. */
       readonly known: number
       readonly also: number
-      /** Roots that we have signed for these sizes, hexadecimal; our tree must have them. */
+      /** Roots that this site signed for these sizes, in hex. The local tree must match them. */
       readonly roots: readonly { readonly size: number; readonly root: string }[]
     }
-  /** Show the same newest head to several witnesses; `known` as in `showHead`. */
+  /** Send the same latest head to several witnesses. `known` is as in `showHead`. */
   | {
       readonly kind: 'showHeads'
       readonly to: readonly { readonly site: SiteName; readonly known: number }[]
     }
-  /** Prove that a hold is in our log, under a head that the witnesses have cosigned. */
+  /** Prove that a hold is in the local log, under a head that the witnesses have cosigned. */
   | {
       readonly kind: 'proveHold'
       readonly to: SiteName
@@ -80,7 +80,7 @@ export type Effect =
       readonly index: number
       readonly note: string
     }
-  /** Replay a home's log up to a cosigned head: does its allocation cover the hold? */
+  /** Replay a home's log up to a cosigned head, to verify that its allocation covers the hold. */
   | {
       readonly kind: 'replayPayer'
       readonly home: SiteName
@@ -88,17 +88,15 @@ export type Effect =
       readonly size: number
       /** Hexadecimal. */
       readonly root: string
-      /**
-       * The home's epoch, and the sites that must have closed the one before; none in the first.
-       */
+      /** The home's epoch, and the sites that must have closed the previous one, if any. */
       readonly epoch: number
       readonly closedBy: readonly SiteName[]
     }
   /**
-   * Send entries of our log to `to` in a message `history`: statements between the two of us after
-   * these numbers, and public statements after the cursor. `issued` is the last statement of `to`
-   * that it has itself. Without it, only our own statements are sent, and nothing says that these
-   * are all.
+   * Send `to` a `history` message with entries of the local log: statements between the two sites
+   * after these numbers, and public statements after the cursor. `issued` is the last of its own
+   * statements that `to` still has. Without it, only this site's statements are sent, with no
+   * indication that they are complete.
    */
   | {
       readonly kind: 'tellHistory'
@@ -107,29 +105,29 @@ export type Effect =
       readonly received: { readonly e: number; readonly n: number }
       readonly cursor: string
     }
-  /** Raise the high-water mark to the newest head, before anything else of the step is sent. */
+  /** Raise the high-water mark to the latest head, before anything else from the step is sent. */
   | { readonly kind: 'raiseMark' }
-  /** Show an operator something urgent. */
+  /** Alert the operator to an urgent problem. */
   | { readonly kind: 'alarm'; readonly detail: string }
-  /** Read entries of our log; `entriesRead` returns them. */
+  /** Read entries of the local log; `entriesRead` returns them. */
   | {
       readonly kind: 'readEntries'
       readonly search: EvidenceSearch
       readonly entries: readonly EntryName[]
     }
-  /** Send `to` proofs that these statements of its own are in our log, all under one head. */
+  /** Send `to` proofs that these statements of its own are in the local log, all under one head. */
   | {
       readonly kind: 'giveReceipts'
       readonly to: SiteName
       readonly numbers: readonly ReceiptNumber[]
     }
-  /** Store the text of a ledger snapshot beside the log. */
+  /** Store the text of a ledger snapshot next to the log. */
   | { readonly kind: 'storeSnapshot'; readonly size: number; readonly text: string }
-  /** Remove the entries below from the database; `entriesDropped` follows. */
+  /** Prune the entries below this index from the database; `entriesDropped` follows. */
   | { readonly kind: 'dropEntries'; readonly below: number }
   /**
-   * Look whether receipts prove two statements of `site` (us) at one index of a log. If so,
-   * `placeTaken` follows.
+   * Check whether receipts prove two statements of `site` (this site) at the same index of a log.
+   * If so, `placeTaken` follows.
    */
   | {
       readonly kind: 'readPlaces'
@@ -139,24 +137,27 @@ export type Effect =
   | { readonly kind: 'publishOffer'; readonly note: string }
   /** Send a call for bids to every member, by gossip. */
   | { readonly kind: 'publishCall'; readonly note: string }
-  /** Connect again: the member list or an address has changed. */
+  /** Reconnect, because the member list or an address has changed. */
   | { readonly kind: 'connectMembers' }
-  /** Open a link to a site that is no neighbour; `peerCameUp` or `peerNotReached` follows. */
+  /** Open a link to a non-neighbor; `peerCameUp` or `peerNotReached` follows. */
   | { readonly kind: 'reach'; readonly site: SiteName }
-  /** Tell what waits in `notices`; `noticeGiven` follows for each. */
+  /** Deliver the notifications queued in `notices`; `noticeGiven` follows for each. */
   | { readonly kind: 'giveNotices' }
-  /** Ask the site's own program for the price of a call; `bidderAnswered` follows. */
+  /** Query the pricing program for the price of a call; `bidderAnswered` follows. */
   | { readonly kind: 'askBidder'; readonly question: string; readonly about: BidderQuestion }
-  /** Fetch a tranche's inputs from its home and lay out its tasks' directories. */
+  /** Fetch a tranche's inputs from its home and create its task directories. */
   | { readonly kind: 'stageTranche'; readonly tranche: TrancheId }
   | { readonly kind: 'submitTranche'; readonly tranche: TrancheId }
-  /** Without `tasks` all of them. */
+  /** Cancel the given tasks, or all tasks if `tasks` is absent. */
   | { readonly kind: 'cancelTranche'; readonly tranche: TrancheId; readonly tasks?: Ranges }
-  /** Do the tranche's first open order (`hostOrders`); `orderDone` or `orderFailed` follows. */
+  /**
+   * Execute the tranche's first pending command (`hostOrders`); `orderDone` or `orderFailed`
+   * follows.
+   */
   | { readonly kind: 'controlTranche'; readonly tranche: TrancheId; readonly n: number }
-  /** Store the files that a task left as a tree. */
+  /** Store a task's output files as a tree. */
   | { readonly kind: 'collectTask'; readonly tranche: TrancheId; readonly task: number }
-  /** Remove a finished tranche from the scheduler, and its directories. */
+  /** Remove a finished tranche from the scheduler and delete its directories. */
   | { readonly kind: 'removeTranche'; readonly tranche: TrancheId; readonly contract: ContractId }
   | {
       readonly kind: 'takeResult'
@@ -166,20 +167,23 @@ export type Effect =
       readonly host: SiteName
       readonly tree: string
     }
-  /** Merge the parents' files with the inputs sent; `inputsLaid` or `inputsNotLaid` follows. */
+  /**
+   * Merge the parents' files with the submitted inputs; `inputsLaid` or `inputsNotLaid` follows.
+   * `wish` is the generation of the request.
+   */
   | {
       readonly kind: 'layInputs'
       readonly job: JobId
       readonly wish: number
       readonly tasks: Ranges
     }
-  /** Drop the inputs of a job that has ended, and all files of one that was forgotten. */
+  /** Delete the inputs of a job that has ended, or all files of a job that was purged. */
   | { readonly kind: 'releaseInputs'; readonly job: JobId }
   | { readonly kind: 'answer'; readonly request: string; readonly answer: Answer }
   /** Notify watchers of this job. */
   | { readonly kind: 'jobChanged'; readonly job: JobId }
 
-/** The answer to a caller of the local API, or to a site that joins. */
+/** The response to a caller of the local API or to a joining site. */
 export type Answer =
   | {
       readonly kind: 'submitted'

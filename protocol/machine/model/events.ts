@@ -1,6 +1,6 @@
-// The events that a step of the machine handles, named in the past tense. Time and randomness come
-// with the event. Results and failures of effects are events too. `request` names the caller that
-// waits for an answer.
+// Defines the events that a step of the state machine handles, named in the past tense. Time and
+// randomness arrive with the event. Results and failures of effects are events too. `request`
+// identifies the caller that is waiting for a response.
 
 import type { Hash, JobId, SiteName, TrancheId } from '../../base/ids.ts'
 import type { Ranges } from '../../base/ranges.ts'
@@ -21,7 +21,7 @@ import type { UsageReport } from './relation-records.ts'
 import type { CapacityRecord, InheritedInputs } from './tables.ts'
 import type { HeardProject, KnownKey } from './user-records.ts'
 
-/** The terms of the federation that the founder's operator sets. */
+/** The federation policy as set by the founding site's operator. */
 export type PolicyConstraint = Omit<FederationPolicy, 'about' | 'version'>
 
 /** The state of one task as the scheduler reports it. */
@@ -37,60 +37,62 @@ export interface ObservedTask {
       }
     | {
         readonly kind: 'ended'
-        /** stopped: by somebody at the site, in the scheduler itself. */
+        /** `stopped` means cancelled at the site, directly in the scheduler. */
         readonly how: 'exited' | 'walltime' | 'memory' | 'cancelled' | 'stopped' | 'lost'
         readonly exitCode: number
         readonly startedEpochMs: number
         readonly endedEpochMs: number
-        /** Missing when the scheduler has not measured them. */
+        /** Absent if the scheduler did not measure them. */
         readonly cpuMs?: number
         readonly memoryBytesPeak?: number
-        /** What the scheduler says of an end that was not the command's own. */
+        /** The scheduler's message if the command did not exit by itself. */
         readonly words?: string
       }
 }
 
-/** What the site's own program for prices has said about a call. */
+/** The pricing program's response to a call. */
 export type BidderResponse =
-  /** Of the price list and of the load what it does not say. */
+  /** Omitted values come from the price list and the load. */
   | { readonly kind: 'price'; readonly factorPermille?: number; readonly row?: string }
   | { readonly kind: 'refuse'; readonly words: string }
-  /** It has not answered, or nothing that can be read. */
+  /** The program did not respond, or its response was unreadable. */
   | { readonly kind: 'nothing'; readonly why: string }
 
 export type Event = { readonly at: number } & (
   | { readonly kind: 'started'; readonly addresses: readonly string[] }
-  /** The config was read again; `self` has the new values from this step on. */
+  /** The configuration was reloaded; `self` has the new values from this step on. */
   | { readonly kind: 'configured' }
-  /** Stop taking new work, or start again. */
+  /** Stop or resume accepting new work. */
   | {
       readonly kind: 'drainRequested'
       readonly request: string
       readonly drain: boolean
       readonly reason: string
     }
-  /** The administrator ends jobs of other sites here. */
+  /** The administrator cancels guest jobs at this site. */
   | {
       readonly kind: 'guestsEndRequested'
       readonly request: string
       readonly tranches: readonly TrancheId[]
       readonly reason: string
     }
-  /** A deadline of `wakeAt` has passed. */
+  /** The deadline returned by `wakeAt` has passed. */
   | { readonly kind: 'woken' }
   | { readonly kind: 'messageReceived'; readonly from: SiteName; readonly encoded: string }
-  /** A message to our own site: home and host of one site use the same messages as two sites. */
+  /**
+   * A message from this site to itself. Its home and host roles use the same messages as two sites.
+   */
   | { readonly kind: 'messageDelivered'; readonly message: Message }
   | { readonly kind: 'peerCameUp'; readonly site: SiteName }
   | { readonly kind: 'peerWentDown'; readonly site: SiteName }
-  /** A link that the effect `reach` asked for could not be made. */
+  /** A connection requested by the `reach` effect has failed. */
   | { readonly kind: 'peerNotReached'; readonly site: SiteName }
-  /** An offer by gossip that the topic's validator has accepted. */
+  /** An offer was received by gossip and accepted by the topic's validator. */
   | { readonly kind: 'offerHeard'; readonly kept: KeptOffer }
-  /** A call for bids of `from`, by gossip, that the topic's validator has accepted. */
+  /** A call for bids from `from` was received by gossip and accepted by the topic's validator. */
   | { readonly kind: 'callHeard'; readonly from: SiteName; readonly note: string }
   | { readonly kind: 'capacityObserved'; readonly capacity: CapacityRecord }
-  /** The notice of this time was taken, or given up. */
+  /** The notification with this timestamp was delivered (`taken`) or abandoned. */
   | {
       readonly kind: 'noticeGiven'
       readonly key: string
@@ -107,32 +109,32 @@ export type Event = { readonly at: number } & (
       readonly kind: 'jobSubmitted'
       readonly request: string
       readonly job: SignedJob
-      /** The owner's wishes that came with it. Their signature was checked, too. */
+      /** The constraints submitted with the job. Their signature has been verified too. */
       readonly alter?: JobRequest
-      /** What the owner wishes for all jobs; `alter` counts over it. */
+      /** The owner's defaults for all jobs; `alter` overrides them. */
       readonly usual?: NoticeConstraints
     }
-  /** What would this job cost? Its document was checked; nobody has signed it. */
+  /** Requests a quote for a job. Its document is validated but unsigned. */
   | { readonly kind: 'quoteRequested'; readonly request: string; readonly document: WishedJob }
-  /** The same by the offers that are known, without a question to a site. */
+  /** Requests an estimate from the cached offers, without contacting any site. */
   | { readonly kind: 'estimateRequested'; readonly request: string; readonly document: WishedJob }
-  /** Whose a key is was proven by `how`, and checked. */
+  /** The ownership of a key was proven by the method `how`, and verified. */
   | {
       readonly kind: 'keyProven'
       readonly request: string
       readonly key: string
       readonly proven: Omit<KnownKey, 'sinceEpochMs' | 'state'>
     }
-  /** `key` is its beginning. */
+  /** `key` is a prefix of the key. */
   | {
       readonly kind: 'keyRemoved'
       readonly request: string
       readonly user: string
       readonly key: string
     }
-  /** The authority of a project has answered. */
+  /** The authority of a project has responded. */
   | { readonly kind: 'projectHeard'; readonly project: string; readonly heard: HeardProject }
-  /** Somebody has spoken for the whole site. */
+  /** An administrative action was performed, to be recorded in the admin log. */
   | { readonly kind: 'acted'; readonly who: string; readonly what: string; readonly entry?: number }
   | { readonly kind: 'personForgotten'; readonly request: string; readonly user: string }
   | {
@@ -142,13 +144,15 @@ export type Event = { readonly at: number } & (
       readonly pseudonym: string
     }
   | { readonly kind: 'cancelRequested'; readonly request: string; readonly job: JobId }
-  /** A signed request about a job. It was checked: the owner or an operator has signed it. */
+  /**
+   * A request on a job, verified to be signed by its owner or an operator. `asked` is the request.
+   */
   | {
       readonly kind: 'verbRequested'
       readonly request: string
       readonly job: JobId
       readonly asked: JobRequest
-      /** The operator's name; absent when the owner asked. */
+      /** The operator's name; absent if the owner made the request. */
       readonly operator?: string
     }
   | {
@@ -163,23 +167,24 @@ export type Event = { readonly at: number } & (
       readonly policy: PolicyConstraint
     }
   | { readonly kind: 'grantRequested'; readonly request: string; readonly grant: GrantFields }
-  /** A home asks for more of a project's allowance. */
+  /** A home requests more of a project's allowance. */
   | {
       readonly kind: 'sliceRequested'
       readonly request: string
       readonly project: string
       readonly grantee: SiteName
-      /** What its dearest task that waits may cost. */
+      /** Maximum cost of the home's most expensive pending task. */
       readonly wanted: Microcredits
     }
   /** A home has reported its use of allocations that this site granted. */
   | { readonly kind: 'usageReported'; readonly home: SiteName; readonly usage: UsageReport }
-  /** A peer holds a head with our signature that is not in our log. */
+  /** A peer has a head signed by this site that does not match the local log. */
   | { readonly kind: 'headDenied'; readonly from: SiteName; readonly size: number }
-  /** Our head of that size was signed and shown. */
+  /** The local head of this size was signed and sent. */
   | { readonly kind: 'headShown'; readonly size: number; readonly note: string }
   /**
-   * The result of `replayPayer`: whether the home's allocation covers the hold, and if not, why.
+   * The result of `replayPayer`: whether the home's allocation covers the hold (`holds`), or why
+   * not.
    */
   | {
       readonly kind: 'payerReplayed'
@@ -187,7 +192,7 @@ export type Event = { readonly at: number } & (
       readonly holds: boolean
       readonly detail: string
     }
-  /** The result of `readEntries`, in the order asked; '' for an entry that is missing. */
+  /** The result of `readEntries`, in the requested order; '' for a missing entry. */
   | {
       readonly kind: 'entriesRead'
       readonly search: EvidenceSearch
@@ -195,9 +200,9 @@ export type Event = { readonly at: number } & (
     }
   | { readonly kind: 'snapshotRequested'; readonly request: string }
   /**
-   * An operator wants to drop the entries below `below`. Two mirrors have them, and they are old
-   * enough. `snapshot` is the size of a snapshot whose text is here. `sites` are the sites that
-   * have issued or received statements there.
+   * An operator requests pruning of the entries below `below`, which are old enough and stored by
+   * two mirrors. `snapshot` is the size of a snapshot whose text is stored locally. `sites` are the
+   * sites that issued or received statements in that range.
    */
   | {
       readonly kind: 'pruneRequested'
@@ -207,7 +212,7 @@ export type Event = { readonly at: number } & (
       readonly sites: readonly SiteName[]
     }
   | { readonly kind: 'entriesDropped'; readonly below: number }
-  /** Two receipts put different statements at the same index of one log. */
+  /** Two receipts prove different statements at the same index of one log. */
   | { readonly kind: 'placeTaken'; readonly first: Included; readonly second: Included }
   | { readonly kind: 'joinRequested'; readonly request: string; readonly encoded: string }
   | {
@@ -225,21 +230,21 @@ export type Event = { readonly at: number } & (
   | {
       readonly kind: 'trancheStagingFailed'
       readonly tranche: TrancheId
-      /** This site can never stage it: the spool is full, or the manifest is bad. */
+      /** Set if staging can never succeed: the spool is full, or the manifest is invalid. */
       readonly permanent: boolean
       readonly detail: string
     }
   | { readonly kind: 'trancheSubmitted'; readonly tranche: TrancheId; readonly localId: string }
   | { readonly kind: 'trancheSubmitRefused'; readonly tranche: TrancheId; readonly detail: string }
   | { readonly kind: 'trancheSubmitFailed'; readonly tranche: TrancheId; readonly detail: string }
-  /** The scheduler has answered an order; `words` is '' when it was done, else the reason. */
+  /** The scheduler has processed a control command. `words` is '' on success, else the reason. */
   | {
       readonly kind: 'orderDone'
       readonly tranche: TrancheId
       readonly n: number
       readonly words: string
     }
-  /** An order had an error, and may or may not have been done. */
+  /** A control command failed with an error and may or may not have taken effect. */
   | {
       readonly kind: 'orderFailed'
       readonly tranche: TrancheId
@@ -255,7 +260,7 @@ export type Event = { readonly at: number } & (
       readonly treeBytes: number
       readonly missing: readonly string[]
       readonly unreturned?: Unreturned
-      /** The end that was requested. The tree of a requeued task is its whole directory. */
+      /** The outcome that was requested. The tree of a requeued task is its entire directory. */
       readonly how?: 'requeued' | 'cancelled'
     }
   | {
@@ -265,7 +270,7 @@ export type Event = { readonly at: number } & (
       readonly detail: string
     }
   | { readonly kind: 'trancheRemoved'; readonly tranche: TrancheId }
-  /** The effect `layInputs` has made the inputs of `tasks`, with the files that `from` left. */
+  /** The `layInputs` effect has merged the inputs of `tasks` with the output files of `from`. */
   | {
       readonly kind: 'inputsLaid'
       readonly job: JobId
@@ -280,7 +285,7 @@ export type Event = { readonly at: number } & (
       readonly job: JobId
       readonly wish: number
       readonly tasks: Ranges
-      /** Trying again is useless, for example with too many files. */
+      /** Set if a retry cannot succeed, for example because there are too many files. */
       readonly permanent: boolean
       readonly detail: string
     }
@@ -295,7 +300,7 @@ export type Event = { readonly at: number } & (
       readonly job: JobId
       readonly task: number
       readonly tranche: TrancheId
-      /** The home itself cannot keep the results: its spool is full. */
+      /** Set if the home itself cannot store the results because its spool is full. */
       readonly here?: boolean
       readonly detail: string
     }

@@ -1,4 +1,5 @@
-// Records of a home: its users' jobs, and their auctions, contracts, tranches and tasks.
+// Defines the records of a home: its users' jobs, and their auctions, contracts, tranches and
+// tasks.
 
 import type { ContractId, Hash, JobId, Sid, SiteName, TrancheId } from '../../base/ids.ts'
 import type { Ranges } from '../../base/ranges.ts'
@@ -18,42 +19,42 @@ export interface Job {
   readonly user: string
   readonly submittedEpochMs: number
   readonly total: number
-  /** Tasks that no host has, and that may be placed. */
+  /** Unplaced tasks that are eligible for placement. */
   readonly waiting: Ranges
-  /** Tasks that may not be placed yet; see control-records.ts. */
+  /** Tasks that are not eligible yet; see control-records.ts. */
   readonly parked: Ranges
   readonly done: number
   readonly failed: number
   readonly cancelled: number
   readonly spent: Microcredits
-  /** What the administrator has refunded. It does not restore the job's budget. */
+  /** Amount refunded by the administrator. It does not restore the job's budget. */
   readonly refunded?: Microcredits
-  /** Caps of the holds that are not resolved yet. */
+  /** Sum of the caps of the unresolved credit holds. */
   readonly reserved: Microcredits
   readonly round: number
-  /** Rounds in a row that placed nothing. */
+  /** Number of consecutive rounds that placed nothing. */
   readonly idleRounds: number
   readonly lastProgressEpochMs: number
   readonly contracts: readonly ContractId[]
   readonly state: JobState
-  /** One sentence for people. */
+  /** One-line status shown to users. */
   readonly note: string
-  /** The code of `note`, if that says why tasks wait. Absent in old records. */
+  /** The reason code for `note`, if that explains why tasks are pending. Absent in old records. */
   readonly wait?: Wait
-  /** When parked tasks last became free to be placed. Absent: none did. */
+  /** When parked tasks last became eligible. Absent if none did. */
   readonly eligibleEpochMs?: number
-  /** It is among the jobs of a month (usage-months.ts). */
+  /** Set once the job is included in a monthly job count (usage-months.ts). */
   readonly counted?: 1
-  /** How many tasks left files that were not returned, and the first of these tasks. */
+  /** Number of tasks with files that were not returned, and the first of these tasks. */
   readonly incomplete?: { readonly tasks: number; readonly first: number }
-  /** Hosts that returned tasks of it, the newest last. */
+  /** Hosts that returned tasks of this job, oldest first. */
   readonly refusedBy?: readonly GivenBack[]
 }
 
 export interface GivenBack {
   readonly site: SiteName
   readonly epochMs: number
-  /** Why, in the site's words; absent in old records. */
+  /** The reason given by the site; absent in old records. */
   readonly words?: string
 }
 
@@ -72,7 +73,7 @@ export type AuctionEntry =
   | { readonly kind: 'refused'; readonly reason: BidRefusalReason; readonly detail: string }
   | { readonly kind: 'silent' }
   | { readonly kind: 'late' }
-  /** The site won, and then declined or did not answer. */
+  /** The site won, and then declined or did not respond. */
   | { readonly kind: 'withdrew'; readonly reason: string }
   | {
       readonly kind: 'bid'
@@ -83,7 +84,7 @@ export type AuctionEntry =
       readonly expiresEpochMs: number
       readonly rank: number
       readonly awarded: number
-      /** A wish of the job's owner rules the bid out; `detail` is for people. */
+      /** Set if a constraint of the job excludes the bid; `detail` is shown to users. */
       readonly leftOut?: { readonly reason: LeftOutReason; readonly detail: string }
     }
 
@@ -97,16 +98,18 @@ export interface Auction {
   readonly openedEpochMs: number
   readonly closesEpochMs: number
   readonly closedEpochMs: number
-  /** No site that was asked has answered, so the call went to all by gossip. */
+  /** Set if no called site responded, so that the call was sent to all sites by gossip. */
   readonly gossiped: boolean
-  /** The losers were told. Until then they are the next best if a winner declines. */
+  /**
+   * Set once the losing bidders are notified. Until then they are fallbacks if a winner declines.
+   */
   readonly told: boolean
   readonly entries: Readonly<Record<string, AuctionEntry>>
-  /** Sites that cannot win and are not in `entries`, counted by reason [ANNOUNCE-15]. */
+  /** Ineligible sites that are not in `entries`, counted by reason [ANNOUNCE-15]. */
   readonly unnamed?: Unnamed
 }
 
-/** How many sites, by reason. */
+/** Number of sites by reason. */
 export type Unnamed = { readonly [reason in UnfitReason]?: number }
 
 export interface OwnPrice {
@@ -116,27 +119,27 @@ export interface OwnPrice {
 
 export interface HomeContract {
   readonly id: ContractId
-  /** '' when the home is its own host: a site owes itself nothing. */
+  /** '' if the home is its own host, because a site cannot owe itself. */
   readonly sid: Sid | ''
   readonly job: JobId
   readonly host: SiteName
   readonly auction: string
   readonly slots: number
   readonly queueSlots: number
-  /** When a queue slot would start its task, as the bid said; absent: 0. */
+  /** Delay before a queue slot starts its task, according to the bid. Defaults to 0. */
   readonly queueSeconds?: number
   readonly speedPermille: number
   readonly taskCap: Microcredits
-  /** What own people pay for work at home [ALLOW-4]; absent: nothing. */
+  /** The price that local users pay for work at the home [ALLOW-4]; absent if it is free. */
   readonly ownPrice?: OwnPrice
-  /** Tasks that are done, and their run time in all, by the host's reports. */
+  /** Number and total runtime of the completed tasks, according to the host's reports. */
   readonly ran: { readonly tasks: number; readonly ms: number }
-  /** How many tasks the plan of a whole job gives it; absent: there is no plan. */
+  /** Number of tasks that an all-or-nothing plan assigns to this host; absent without a plan. */
   readonly planned?: number
-  /** Tasks that were given to the host and have not ended. */
+  /** Number of unfinished tasks at the host. */
   readonly outstanding: number
   readonly open: boolean
-  /** All tasks ever given to the host; then the tranches that are not settled. */
+  /** Number of tasks ever sent to the host, followed by the unsettled tranches. */
   readonly committed: number
   readonly tranches: readonly TrancheId[]
   readonly accepted: Microcredits
@@ -150,27 +153,29 @@ export interface HomeTranche {
   readonly hold: Sid | ''
   readonly tasks: Ranges
   readonly salt: string
-  /** The inputs of these tasks, where they differ from those that the job names. */
+  /** The inputs of these tasks, if they differ from those in the job document. */
   readonly inputs?: InputTree
-  /** How often its one task was requeued with its files, which are then `inputs`; absent: 0. */
+  /**
+   * How often its single task was requeued with its files, which are then `inputs`. Defaults to 0.
+   */
   readonly restarts?: number
   readonly cap: Microcredits
-  /** Tasks that have not ended at the host, by its reports. */
+  /** Tasks that have not finished at the host, according to its reports. */
   readonly open: Ranges
   readonly taken: Ranges
-  /** Usage of ended tasks by the first report of each: the most that the host may claim. */
+  /** Usage of the finished tasks, by the first report of each: the most that the host may claim. */
   readonly reported: ReportedUsage
-  /** Usage that was accepted while tasks ran. A later claim may have as much again. */
+  /** Usage accepted while tasks were running. A later claim may include this much again. */
   readonly accepted: UsageTotal
-  /** When the final claim arrived, by our clock; 0 before. */
+  /** When the final claim arrived, by the local clock; 0 until then. */
   readonly claimedEpochMs: number
-  /** How the hold ended; kept here when the ledger is about to forget it. */
+  /** How the credit hold ended. Copied here before the ledger evicts the hold. */
   readonly ended?: { readonly how: SettledHow; readonly paid: Microcredits }
   readonly revision: number
   readonly stop: boolean
-  /** When a task of it last started or ended, or when the host was told to stop. */
+  /** When a task last started or finished, or when the stop directive was sent. */
   readonly movedEpochMs: number
-  /** Why the claim is not accepted, for both operators; '' when nothing is wrong. */
+  /** Why the claim is not accepted, for the operators of both sites; '' if there is no problem. */
   readonly trouble: string
   readonly state: HomeTrancheState
 }
@@ -180,21 +185,21 @@ export interface ReportedUsage extends UsageTotal {
 }
 
 export type HomeTrancheState =
-  /** The hold was issued. The host has to answer `held` or `declined` before the deadline. */
+  /** The hold was issued. The host must respond with `held` or `declined` before the deadline. */
   | { readonly kind: 'awarded' }
   | { readonly kind: 'live'; readonly leaseUntilEpochMs: number }
-  /** The lease ran out, or the award was not answered. The open tasks were placed again. */
+  /** The lease expired or the award timed out. The open tasks were requeued. */
   | { readonly kind: 'lapsed' }
-  /** The hold has ended: nothing is owed any more. */
+  /** The hold has ended, and nothing more is owed. */
   | { readonly kind: 'settled'; readonly how: SettledHow }
 
-/** `closed`: an operator gave up the host. Later claims are for the operators to settle. */
+/** `closed`: an operator abandoned the host. The operators must settle any later claims. */
 export type SettledHow = 'accepted' | 'declined' | 'void' | 'local' | 'closed'
 
-/** [RUN-12] The directory that a requeued task has left. It is the input of its next run. */
+/** [RUN-12] The working directory of a requeued task, which is the input of its next run. */
 export interface Checkpoint extends InputTree {
   readonly restarts: number
-  /** The inputs of the first run, where they differ from those that the job names. */
+  /** The inputs of the first run, if they differ from those in the job document. */
   readonly firstInputs?: Hash
 }
 
@@ -207,12 +212,12 @@ export interface HomeTask {
   readonly attempts: number
   readonly state: 'queued' | 'running' | 'returning' | 'done' | 'failed' | 'cancelled' | 'waiting'
   readonly detail: string
-  /** Why it failed. Old records have only `detail`: read it with `taskReasonOf`. */
+  /** Why the task failed. Old records have only `detail`, so read it with `taskReasonOf`. */
   readonly reason?: TaskReason
   readonly report?: TaskReport
   readonly checkpoint?: Checkpoint
-  /** When the host first reported that it runs. */
+  /** When the host first reported the task as running. */
   readonly runsSinceEpochMs?: number
-  /** Failed attempts to fetch the results. */
+  /** Number of failed attempts to fetch the results. */
   readonly tries: number
 }

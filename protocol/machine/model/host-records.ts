@@ -1,4 +1,4 @@
-// Records of a host: contracts, tranches and tasks that it runs for homes.
+// Defines the records of a host: the contracts, tranches and tasks that it runs for homes.
 
 import type { ContractId, Hash, Sid, SiteName, TrancheId } from '../../base/ids.ts'
 import type { Ranges } from '../../base/ranges.ts'
@@ -14,35 +14,35 @@ export interface HostContract {
   readonly cores: number
   readonly memoryMib: number
   readonly walltimeSeconds: number
-  /** Graphics processors of a task; absent: none. */
+  /** GPUs per task; absent if none. */
   readonly gpus?: number
-  /** The local account that its tasks run under; absent: the node's own. */
+  /** The local account that its tasks run under. Defaults to the daemon's account. */
   readonly account?: ChosenAccount
   readonly leaseSeconds: number
   readonly slots: number
   readonly queueSlots: number
-  /** How many of the slots are reserved for it. It loses those that it does not use. */
+  /** Number of slots still reserved for the contract. Unused slots are released. */
   readonly kept: number
   readonly tasksMax: number
-  /** Tasks of its tranches that have not ended, and how many of them run. */
+  /** Number of unfinished tasks in its tranches, followed by how many of them are running. */
   readonly outstanding: number
   readonly running: number
-  /** Run time of the tasks that are done; absent: none. */
+  /** Runtime of the completed tasks; absent if there are none. */
   readonly ran?: Ran
-  /** Tranches that are not settled. The contract is kept while there are any. */
+  /** Number of unsettled tranches. The contract is retained while there are any. */
   readonly tranches: number
-  /** Until when idle slots are reserved for it. */
+  /** When the reservation of idle slots expires. */
   readonly reservedUntilEpochMs: number
-  /** Until then its holds are taken at its price, whatever the list says; absent: no longer. */
+  /** Until this time, holds are accepted at the contract's price regardless of the price list. */
   readonly pricedUntilEpochMs?: number
-  /** The scheduler's queue that its price is for; absent: the usual ones. */
+  /** The scheduler queue that its price applies to; absent for the default queues. */
   readonly queue?: string
-  /** The row of the price list that the site's own program chose for it; absent: none. */
+  /** The price list row that the pricing program selected, if any. */
   readonly row?: string
   readonly open: boolean
-  /** The home has closed it, but an earlier hold still waits for its proof. */
+  /** Set if the home has closed the contract but an earlier hold still awaits its proof. */
   readonly closing?: true
-  /** Its job is among those of a month (usage-months.ts). */
+  /** Set once its job is included in a monthly job count (usage-months.ts). */
   readonly counted?: 1
 }
 
@@ -55,10 +55,12 @@ export interface HostTranche {
   /** When the hold arrived; earlier tranches start first. */
   readonly takenEpochMs: number
   readonly tasks: Ranges
-  /** Random text of the tranche's document, so that nobody can guess it from its hash. */
+  /** Random salt in the tranche document, so that the document cannot be guessed from its hash. */
   readonly salt: string
   readonly inputs?: InputTree
-  /** From the message `documents`. Absent: the home accepts no checkpoints or file attributes. */
+  /**
+   * From the `documents` message. If absent, the home accepts no checkpoints or file attributes.
+   */
   readonly restarts?: number
   readonly phase: HostPhase
   readonly directive: 'none' | 'go' | 'stop' | 'lapsed'
@@ -66,94 +68,95 @@ export interface HostTranche {
   readonly revision: number
   readonly ackedRevision: number
   /**
-   * When the oldest unanswered report was sent; 0 when all are answered. The lease counts from
-   * there.
+   * When the oldest unacknowledged report was sent, or 0 if there is none. The lease starts then.
    */
   readonly sentEpochMs: number
   readonly sentRevision: number
   readonly taken: Ranges
-  /** How many tasks have not ended. */
+  /** Number of unfinished tasks. */
   readonly open: number
-  /** How many tasks have failed, for usage records; absent: none. */
+  /** Number of failed tasks, for usage records; absent if none. */
   readonly failed?: number
   readonly endedEpochMs: number
   readonly tries: number
   readonly detail: string
-  /** Its files are here, and it waits until guests may have more cores. */
+  /** Set while the tranche is staged and waiting for guest cores. */
   readonly isStaged?: true
-  /** Why tasks of it that had not started were taken out of the scheduler's queue. */
+  /** Why its unstarted tasks were removed from the scheduler's queue and returned to the home. */
   readonly givenBack?: string
-  /** Why this host has stopped the tranche; '' when it has not. */
+  /** Why this host stopped the tranche; '' if it did not. */
   readonly notice: string
 }
 
 export type HostPhase =
-  /** The hold was taken. Waits for the documents and for the home's `go`. */
+  /** The hold was accepted. The tranche waits for its documents and the home's `go`. */
   | 'waiting'
   | 'staging'
   | 'submitting'
   | 'running'
-  /** Every task has ended. Waits until the final claim can be issued. */
+  /** Every task has ended. The tranche waits until the final claim can be issued. */
   | 'settling'
   | 'claimed'
-  /** Paid or given up. Kept until the directories are gone. */
+  /** Paid or abandoned. The record is retained until the directories are deleted. */
   | 'settled'
 
 export interface HostTask extends TaskReport {
   readonly tranche: TrancheId
   readonly revision: number
-  /** When it was first seen to run, by the node's clock. The scheduler's clock may differ. */
+  /**
+   * When the task was first observed running, by the daemon's clock. The scheduler's may differ.
+   */
   readonly seenEpochMs: number
 }
 
-/** Submissions that the local scheduler has refused since it last took one. */
+/** Submissions that the local scheduler has refused since it last accepted one. */
 export interface SubmitRefusals {
-  /** Refusals in a row that mean the whole site, not one job. */
+  /** Number of consecutive refusals that concern the entire site rather than one job. */
   readonly times: number
   readonly sinceEpochMs: number
   readonly words: string
-  /** Until then the site takes no work. */
+  /** The site accepts no work until this time. */
   readonly restUntilEpochMs: number
-  /** How many tasks of ours the scheduler takes at a time. Holds until `fewUntilEpochMs`. */
+  /** Number of tasks that the scheduler accepts at a time. Applies until `fewUntilEpochMs`. */
   readonly tasksMax: number
   readonly fewUntilEpochMs: number
 }
 
-/** A call of another site, who decided the answer, and what came of it. */
+/** A call from another site, with what decided the response and its outcome. */
 export interface AnsweredCall {
   readonly epochMs: number
-  /** How often the home has called for the same in a row, and was refused. */
+  /** Number of consecutive identical calls from this home that were refused. */
   readonly times: number
   readonly home: SiteName
   readonly tasks: number
-  /** Of a task, like all that follows. */
+  /** Per task, as are memory, GPUs and walltime. */
   readonly cores: number
   readonly memoryMib: number
   readonly gpus: number
   readonly walltimeSeconds: number
   readonly by: DecidedBy
-  /** Of the price list; absent: it was refused before there was a price. */
+  /** The price list row; absent if the call was refused before it was priced. */
   readonly row?: string
-  /** The factor on the row's prices, and the most that a task may cost; absent: no bid. */
+  /** The bid's price factor and the maximum cost of a task; absent if there was no bid. */
   readonly asked?: { readonly factorPermille: number; readonly task: Microcredits }
-  /** Why the answer of the site's own program did not count. */
+  /** Why the pricing program's response was not used. */
   readonly trouble?: string
   readonly outcome: CallOutcome
 }
 
-/** `nobody`: the site's own program did not answer, and the config decided. */
+/** `nobody`: the pricing program did not respond, so the configured fallback decided. */
 export type DecidedBy = 'rules' | 'load' | 'program' | 'nobody'
 
 export type CallOutcome =
   | { readonly kind: 'refused'; readonly reason: string; readonly detail: string }
-  /** The bid stands. */
+  /** The bid is still valid. */
   | { readonly kind: 'open' }
   | { readonly kind: 'won'; readonly tasks: number }
   | { readonly kind: 'lost' }
-  /** The home has not said what it decided. */
+  /** The bid expired without a decision from the home. */
   | { readonly kind: 'expired' }
 
-/** A call that the site's own program thinks about. */
+/** A call that is waiting for the pricing program's response. */
 export interface OpenQuestion {
   readonly home: SiteName
   readonly call: Announcement

@@ -3,7 +3,10 @@
 
 import type { Turn } from './turn.ts'
 
-/** [ACCOUNT-1] Undefined if tasks are isolated, or the config accepts that they are not. */
+/**
+ * [ACCOUNT-1] Returns undefined if tasks are isolated, or if the configuration permits shared
+ * accounts.
+ */
 export function whyUnisolated(
   { self: { accounts }, view }: Pick<Turn, 'self' | 'view'>,
   job: 'own' | 'guest',
@@ -14,7 +17,7 @@ export function whyUnisolated(
   const attributes = view.get('capacity', 'own')?.more?.attributes ?? []
   if (attributes.some(({ name, value }) => name === 'sandbox' && value !== 'none')) return undefined
   return (
-    `the site takes no ${job === 'own' ? '' : 'guest '}jobs: it has neither job accounts ` +
-    'nor a sandbox, and accounts.shared is false'
+    `the site accepts no ${job === 'own' ? '' : 'guest '}jobs: it has neither job accounts nor ` +
+    'a sandbox, and accounts.shared is false'
   )
 }

@@ -1,26 +1,28 @@
-// Records about a site's own log: receipts from other sites, digests of local work, snapshots, and
-// pruned entries.
+// Defines the records about a site's own log: receipts from other sites, digests of local work,
+// usage totals, snapshots and pruned entries.
 
 import type { Hash, JobId, Sid, SiteName, TrancheId } from '../../base/ids.ts'
 import type { Frontier } from '../../base/merkle.ts'
 import type { Microcredits } from '../../base/units.ts'
 import type { RunTimes, UsageDetails, UsageTotal } from '../../rules/jobs/run.ts'
 
-/** The number `n` of a statement in epoch `e`, in its author's sequence to one site. */
+/** Statement number `n` of epoch `e` in its author's sequence to one site. */
 export interface ReceiptNumber {
   readonly e: number
   readonly n: number
 }
 
-/** A statement of ours whose receipt has not arrived yet. */
+/**
+ * A statement of this site whose receipt has not arrived yet. `saidEpochMs` is when it was issued.
+ */
 export interface WantedReceipt {
   readonly sid: Sid
-  /** The hash of its leaf, hexadecimal. */
+  /** The leaf hash, in hex. */
   readonly leaf: string
   readonly saidEpochMs: number
 }
 
-/** Proof that a statement of ours stands in its addressee's log. */
+/** Proof that a statement of this site is in its addressee's log. */
 export interface KeptReceipt extends ReceiptNumber {
   readonly peer: SiteName
   /** The statement's index in the log of `peer`. */
@@ -29,55 +31,55 @@ export interface KeptReceipt extends ReceiptNumber {
   readonly proof: string
 }
 
-/** The tree over the records of one day's local tasks, while it grows. */
+/** The Merkle tree of one day's local task records, while it is still growing. */
 export interface DigestDay {
   readonly day: number
   readonly frontier: Frontier
 }
 
-/** What is summed together for reports. */
+/** The dimensions by which usage is aggregated for reports. */
 export interface UsageGroup {
   /** `2026-03`, in UTC. */
   readonly month: string
   readonly home: SiteName
-  /** Where it ran. */
+  /** The site where the tasks ran. */
   readonly site: SiteName
-  /** '' for jobs of other homes, and for what is not known any more. */
+  /** '' for guest jobs, and if the user is no longer known. */
   readonly user: string
   readonly project: string
   readonly queue: string
-  /** An allocation has paid; absent: the home's own credit. */
+  /** Set if an allocation paid rather than the home's own credit. */
   readonly granted?: 1
-  /** It was a slice of the project. */
+  /** Set if that allocation was a slice of the project. */
   readonly slice?: 1
 }
 
 export interface UsageMonth extends UsageGroup, UsageTotal, UsageDetails {
   readonly failed: number
-  /** Absent in old records. A job counts once, with the first of its tasks that has run. */
+  /** Absent in old records. A job is counted once, with its first task that ran. */
   readonly jobs?: number
-  /** Accepted in that month, by whomever it is paid. */
+  /** Amount accepted in that month, regardless of who pays it. */
   readonly amount: Microcredits
   /** The part of `amount` that the home has refunded to its users. */
   readonly refunded?: Microcredits
 }
 
-/** What one job of our users has used and cost. */
+/** Usage and cost of one job of a local user. */
 export interface JobUsage extends UsageMonth {
   readonly job: JobId
   readonly name: string
-  /** Absent in old records, and where only money has moved in that month. */
+  /** Absent in old records, and if the month had only payments. */
   readonly ran?: RunTimes
 }
 
-/** The digest of a day that was issued. */
+/** A daily digest that has been issued. */
 export interface IssuedDigest {
   readonly sid: Sid
   readonly count: number
   readonly root: Hash
 }
 
-/** A snapshot that was issued. */
+/** A snapshot that has been issued. */
 export interface IssuedSnapshot {
   readonly sid: Sid
   readonly index: number
@@ -85,48 +87,50 @@ export interface IssuedSnapshot {
   readonly epochMs: number
 }
 
-/** The entries below this index are dropped from the database, or are being dropped. */
+/** The entries below this index have been or are being pruned from the database. */
 export interface PrunedRecord {
   readonly below: number
   readonly epochMs: number
-  /** All of them are gone. */
+  /** Set once all of them are deleted. */
   readonly isDone: boolean
 }
 
 export interface LogTables {
-  /** key receiptKey */
+  /** By `receiptKey`: statements whose receipts are missing. */
   receiptsWanted: WantedReceipt
-  /** key peer: how many receipts from it are missing */
+  /** By peer: number of missing receipts. */
   receiptsMissing: number
-  /** COLD, key sid of our statement */
+  /** Cold. By the sid of the local statement. */
   receipts: KeptReceipt
-  /** COLD, key placeKey and the sid: where in another log a receipt puts our statement */
+  /**
+   * Cold. By `placeKey` and sid: the index in another log at which a receipt proves a statement.
+   */
   receiptPlaces: 1
-  /** volatile: key peer: receipts to send to it, with the next group */
+  /** Volatile. By peer: receipts to send with the next batch. */
   receiptsOwed: readonly ReceiptNumber[]
-  /** key dayKey: days whose digest was not issued yet */
+  /** By `dayKey`: days whose digest has not been issued yet. */
   digestDay: DigestDay
-  /** key dayKey */
+  /** By `dayKey`. */
   digests: IssuedDigest
-  /** COLD, key digestKey: the canonical record of a local task */
+  /** Cold. By `digestKey`: the canonical record of a local task. */
   digestRecords: string
-  /** key snapshotKey */
+  /** By `snapshotKey`. */
   snapshots: IssuedSnapshot
-  /** key 'own' */
+  /** Key 'own'. */
   pruned: PrunedRecord
-  /** key month/hash of the rest of the group */
+  /** By `month/hash of the rest of the group`. */
   usageMonths: UsageMonth
-  /** key of the group in `usageMonths`, and the job */
+  /** By the group's key in `usageMonths` and the job. */
   jobUsage: JobUsage
-  /** key topupKey: one-time additions to an allowance */
+  /** By `topupKey`: one-time additions to an allowance. */
   topups: Microcredits
-  /** key kind of a daily statement: the last day for which it was issued */
+  /** By kind of daily statement: the last day for which it was issued. */
   daysSaid: number
-  /** key documentsKey: when its lines were stored */
+  /** By `documentsKey`: when the document lines were stored. */
   documentsKept: number
-  /** key 'own': how many entries `documentsKept` has */
+  /** Key 'own': number of entries in `documentsKept`. */
   documentsCount: number
-  /** COLD, key documentsKey: the task reports behind a final claim */
+  /** Cold. By `documentsKey`: the task reports behind a final claim. */
   documentLines: readonly string[]
 }
 
@@ -138,17 +142,19 @@ export const coldLogTables = [
 ] as const
 export const volatileLogTables = ['receiptsOwed'] as const
 
-/** Sorts by peer, then epoch, then number. */
+/** Returns a key that sorts by peer, epoch and number. */
 export function receiptKey(peer: SiteName, { e, n }: ReceiptNumber): string {
   return `${peer}/${String(e).padStart(10, '0')}/${String(n).padStart(12, '0')}`
 }
 
-/** Key of an entry of a log, by the log's origin. At most one statement can be there. */
+/**
+ * Returns the key of a position in the log named `origin`. It can contain at most one statement.
+ */
 export function placeKey(origin: string, index: number): string {
   return `${origin}/${String(index).padStart(16, '0')}`
 }
 
-/** Key of the record number `at` of a day. */
+/** Returns the key of record number `at` of a day. */
 export function digestKey(day: number, at: number): string {
   return `${String(day).padStart(8, '0')}/${String(at).padStart(9, '0')}`
 }

@@ -1,7 +1,7 @@
-// The messages between two sites: their fields, encoding and decoding. The connection proves the
-// sender. Offers, calls, bids, statements and jobs are inside as signed notes, so that third
-// parties can check them. A message may be lost, doubled or late. So every handler accepts every
-// message at any time, and everything that waits for an answer has a retry.
+// Defines the messages between two sites: their fields, encoding and decoding. The connection
+// authenticates the sender. Offers, calls, bids, statements and jobs are embedded as signed notes,
+// so that third parties can verify them. A message may be lost, duplicated or delayed. Every
+// handler therefore accepts every message at any time, and every request has a retry.
 
 import { decode, encode, type Malformed } from '../../base/encoding.ts'
 import { limits } from '../../base/limits.ts'
@@ -38,8 +38,8 @@ const epoch = integer({ min: 1, max: 1_000_000_000 })
 const ranges = text({ bytesMax: 65_536 })
 
 /**
- * A member as sites pass it on: its genesis, the policy that admits it ('' for the founder), and
- * the geneses of later epochs and changes of keys, in order.
+ * A member as exchanged between sites: its genesis, the policy statement that admits it ('' for the
+ * founder), and its later geneses and key rotations, in order.
  */
 export const memberShape = openRecord({
   genesis: note,
@@ -50,7 +50,7 @@ export const memberShape = openRecord({
 
 export const reportShape = openRecord({
   tranche: trancheId(),
-  /** Grows with every change of the tranche at its host. */
+  /** Incremented with every change to the tranche at its host. */
   revision: count,
   phase: oneOf('waiting', 'staging', 'running', 'settling'),
   tasks: list(sentReportShape, { max: limits.tasksPerTranche }),
@@ -58,11 +58,11 @@ export const reportShape = openRecord({
 
 export const ackShape = openRecord({
   tranche: trancheId(),
-  /** The newest revision of the host that the home has processed. */
+  /** The latest revision from the host that the home has processed. */
   revision: count,
   /**
-   * go: run; the lease is renewed. stop: end what runs and claim what was used. lapsed: claim only
-   * the tasks in `taken`.
+   * `go`: run the tasks; the lease is renewed. `stop`: terminate running tasks and claim the usage
+   * so far. `lapsed`: claim only the tasks in `taken`.
    */
   directive: oneOf('go', 'stop', 'lapsed'),
   lease_seconds: integer({ min: 0, max: 1_000_000_000 }),
@@ -70,30 +70,34 @@ export const ackShape = openRecord({
   taken: ranges,
 })
 
-/** No home issues nearly as many orders for one tranche, and larger numbers can be written. */
-const orderNumberMax = 2 ** 48
+/**
+ * Far above the number of commands for any tranche, and low enough that its successors are
+ * encodable.
+ */
+const commandNumberMax = 2 ** 48
 
 export const orderShape = openRecord({
   n: integer({ min: 1, max: Number.MAX_SAFE_INTEGER }),
   verb: oneOf('hold', 'release', 'suspend', 'resume', 'signal', 'requeue', 'cancel'),
-  /** Without SIG; '' for other verbs. */
+  /** Signal name without the SIG prefix; '' for other commands. */
   signal: oneOf('', ...signalNames),
   tasks: ranges,
 })
 
-/** How many heads of third logs a message has at most, and the bytes of a cosigned checkpoint. */
+/** Maximum number of third-party heads per message, and maximum size of a cosigned checkpoint. */
 export const headsPerMessage = 64
 export const headNoteBytesMax = 4_096
 const headNote = text({ bytesMax: headNoteBytesMax })
 const proof = list(hex({ bytes: 32 }), { max: 128 })
-/** How many receipts a message has at most, and for how many one can ask. */
+/** Maximum number of receipts per message, and of receipts requested in one message. */
 export const receiptsPerMessage = 64
 export const receiptNumbersMax = 256
 
 export const messageShape = union('kind', {
   /**
-   * What the sender knows of the federation. The receiver answers with what is newer. `members` and
-   * `offers` are of the sites after `after` up to and with `until`, by name; '' is no bound.
+   * Summarizes the sender's view of the federation. The receiver responds with anything newer.
+   * `members` and `offers` cover the site names after `after`, up to and including `until`; ''
+   * means unbounded.
    */
   summary: openRecord({
     after: text({ bytesMax: 63 }),
@@ -102,21 +106,22 @@ export const messageShape = union('kind', {
     charter: hash(),
     offers: list(openRecord({ site: siteName(), sequence: count }), { max: limits.sitesMax }),
   }),
-  /** Who belongs, with later epochs and keys. */
+  /** Lists members, with their later epochs and keys. */
   members: openRecord({ members: list(memberShape, { max: limits.sitesMax }) }),
-  /** Newer offers. */
+  /** Carries offers that are newer than the receiver's. */
   offers: openRecord({
     notes: list(text({ bytesMax: limits.offerBytes }), { max: limits.sitesMax }),
   }),
   /** A call for bids. */
   announce: openRecord({ note }),
-  /** A bid or a refusal, with the tariff that a bid names ('' with a refusal). */
+  /** A bid or a refusal. `tariff` is the tariff that the bid refers to, or '' for a refusal. */
   answer: openRecord({ note, tariff: text({ bytesMax: limits.statementBytes }) }),
-  /** Sent to every bidder that got nothing, so that it frees the slots that it reserved. */
+  /** Notifies a losing bidder, so that it frees its reserved slots. */
   auction_closed: openRecord({ auction: hex({ bytes: 8 }) }),
   /**
-   * Statements for the receiver. `have`: the number of its last statement that the sender has
-   * logged, in epoch `have_e`. `heard`: whether the sender knows the same number of the receiver.
+   * Carries statements for the receiver. `have` is the number of the receiver's last statement that
+   * the sender has logged, in epoch `have_e`. `heard` is 1 if the sender has received the
+   * receiver's corresponding counter.
    */
   statements: openRecord({
     notes: list(note, { max: limits.statementsPerMessage }),
@@ -125,9 +130,9 @@ export const messageShape = union('kind', {
     heard: integer({ min: 0, max: 1 }),
   }),
   /**
-   * Asks for the statements between the two sites after those that the sender has: `issued` are its
-   * own, `received` the receiver's. `cursor` is where the last answer ended among public
-   * statements, '' at first.
+   * Requests the statements between the two sites that follow those the sender has: `issued` counts
+   * its own and `received` the receiver's. `cursor` is where the previous response ended among the
+   * public statements, initially ''.
    */
   history_wanted: openRecord({
     issued_e: epoch,
@@ -136,7 +141,10 @@ export const messageShape = union('kind', {
     received: count,
     cursor: text({ bytesMax: 256 }),
   }),
-  /** The answer, from the sender's log: the next statements of each kind, and whether it is all. */
+  /**
+   * Responds to `history_wanted` with the next statements of each kind from the sender's log. The
+   * `_end` fields are 1 if no more follow.
+   */
   history: openRecord({
     issued: list(note, { max: limits.statementsPerMessage }),
     issued_end: integer({ min: 0, max: 1 }),
@@ -144,14 +152,15 @@ export const messageShape = union('kind', {
     received_end: integer({ min: 0, max: 1 }),
     publics: list(note, { max: limits.statementsPerMessage }),
     publics_end: integer({ min: 0, max: 1 }),
-    /** The next entry was pruned from the sender's log; mirrors have it. */
+    /** 1 if the next entry was pruned from the sender's log; mirrors still have it. */
     pruned: integer({ min: 0, max: 1 }),
     cursor: text({ bytesMax: 256 }),
   }),
   /**
-   * Asks the receiver to close the sender's sequence. The sender has begun `epoch`. It holds its
-   * own statements up to `issued` of epoch `ends`, the last with the hash `last`, and the
-   * receiver's up to `have` of `have_e`. The receiver closes if it holds the same.
+   * Requests that the receiver close the sender's sequence, because the sender has started `epoch`.
+   * The sender has its own statements up to `issued` of epoch `ends`, the last with hash `last`,
+   * and the receiver's up to `have` of epoch `have_e`. The receiver closes the sequence if it has
+   * the same.
    */
   close_wanted: openRecord({
     epoch,
@@ -161,73 +170,96 @@ export const messageShape = union('kind', {
     have: count,
     have_e: epoch,
   }),
-  /** The documents behind a hold; `job` is the owner's signed note. */
+  /** Carries the documents for a credit hold. `job` is the owner's signed note. */
   documents: openRecord({
     contract: contractId(),
     tranche: trancheId(),
     job: text({ bytesMax: jobNoteBytesMax }),
     document: trancheDocumentShape,
     /**
-     * How often the tranche's task was requeued with its files; 0 for a first run. Absent: the home
-     * accepts neither checkpoints nor file attributes.
+     * How often the tranche's task was requeued with its files; 0 for a first run. If absent, the
+     * home accepts neither checkpoints nor file attributes.
      */
     restarts: optional(integer({ min: 0, max: limits.taskRestarts })),
   }),
-  /** The sender lacks the documents of this tranche. */
+  /** Requests the documents of a tranche. */
   documents_wanted: openRecord({ tranche: trancheId() }),
-  /** Policies and allocations that the receiver may lack. */
+  /** Carries policies and allocations that the receiver may be missing. */
   charter: openRecord({ notes: list(note, { max: limits.statementsPerMessage }) }),
   /**
-   * Asks for the receiver's head. `known` is the one held, `also` one that others have shown; '' is
-   * none.
+   * Requests the receiver's head. `known` is the head that the sender has stored, and `also` is one
+   * that other sites have seen; '' means none.
    */
   head_wanted: openRecord({ known: headNote, also: headNote }),
   /**
-   * The sender's head, with proofs that it continues those of sizes `from` and `also` (0: none).
+   * Carries the sender's head, with consistency proofs from the sizes `from` and `also` (0 for
+   * none).
    */
   head: openRecord({ note: headNote, from: count, proof, also: count, also_proof: proof }),
-  /** The sender has stored the receiver's head of this size; `line` is its signature. */
+  /**
+   * Confirms that the sender has stored the receiver's head of this size. `line` is its
+   * cosignature.
+   */
   cosigned: openRecord({ size: count, root: hash(), line: text({ bytesMax: 512 }) }),
-  /** Proof (tlog-proof) that a hold on an allocation is in a head that the witnesses cosigned. */
+  /**
+   * Proves (tlog-proof) that a hold on an allocation is in a head that the witnesses have cosigned.
+   */
   hold_proof: openRecord({ hold: hash(), proof: text({ bytesMax: 16_384 }) }),
   /**
-   * Proofs (tlog-proof) that statements `n` of epoch `e` of the receiver are in the sender's log.
+   * Proves (tlog-proof) that the receiver's statements `n` of epoch `e` are in the sender's log.
    */
   receipts: openRecord({
     proofs: list(openRecord({ e: epoch, n: count, proof: text({ bytesMax: tlogProofBytesMax }) }), {
       max: receiptsPerMessage,
     }),
   }),
-  /** The sender lacks the receipts of these statements of its own. */
+  /** Requests the missing receipts for these statements of the sender. */
   receipts_wanted: openRecord({
     numbers: list(openRecord({ e: epoch, n: count }), { max: receiptNumbersMax }),
   }),
-  /** Heads of other logs that the sender holds. */
+  /** Carries heads of third-party logs that the sender has stored. */
   heads: openRecord({ notes: list(headNote, { max: headsPerMessage }) }),
-  /** A proof that a site lied. The receiver checks the document itself. */
+  /** Carries a proof that a site misbehaved. The receiver verifies the document itself. */
   evidence: openRecord({ document: text({ bytesMax: evidenceBytesMax }) }),
-  /** The sites and epochs for which the sender has such a proof; asks for others. */
+  /**
+   * Lists the sites and epochs for which the sender has evidence, and requests any other evidence.
+   */
   evidence_known: openRecord({
     known: list(openRecord({ accused: siteName(), epoch: count }), { max: limits.evidenceKept }),
   }),
-  /** How tranches are at the host. */
+  /** Reports the state of tranches at the host. */
   reports: openRecord({ reports: list(reportShape, { max: 256 }) }),
-  /** What the home has taken in of tranches, and their leases. */
+  /** Acknowledges reports and fetched results, and renews or ends the tranches' leases. */
   acks: openRecord({ acks: list(ackShape, { max: 256 }) }),
-  /** The host still has all tranches of the home: `leased` is their hash, see market/heartbeat.ts. */
+  /**
+   * Heartbeat from a host. `leased` is the hash of all tranches that it has for the home; see
+   * market/heartbeat.ts.
+   */
   pulse: openRecord({ at: count, leased: hash() }),
-  /** All leases are renewed. With 0 seconds the two sites differ: the host reports each tranche. */
+  /**
+   * Acknowledges a heartbeat and renews all leases. A `lease_seconds` of 0 means that the two sites
+   * disagree, and the host then reports each tranche.
+   */
   pulse_heard: openRecord({ at: count, lease_seconds: integer({ min: 0, max: 1_000_000_000 }) }),
-  /** Orders for tasks of a tranche, in order of their numbers; sent until they are answered. */
+  /**
+   * Carries control commands (`orders`) for the tasks of a tranche, in numerical order. They are
+   * resent until acknowledged.
+   */
   control: openRecord({ tranche: trancheId(), orders: list(orderShape, { max: ordersOpenMax }) }),
-  /** All orders up to `through` were done, except those in `refused`. */
+  /**
+   * Confirms that all commands up to `through` were executed, except those in `refused`, where
+   * `words` is the reason.
+   */
   controlled: openRecord({
     tranche: trancheId(),
-    // The home continues from this number, so there must be room for the next one.
-    through: integer({ min: 0, max: orderNumberMax }),
+    // The home continues from this number, so its successor must still be in range.
+    through: integer({ min: 0, max: commandNumberMax }),
     refused: list(openRecord({ n: count, words: text({ bytesMax: 512 }) }), { max: ordersOpenMax }),
   }),
-  /** The home sends no further tasks under this contract: the host may free the idle slots. */
+  /**
+   * Announces that the home sends no further tasks under this contract, so the host may free its
+   * idle slots.
+   */
   contract_closed: openRecord({ contract: contractId() }),
 })
 

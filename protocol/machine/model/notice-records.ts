@@ -1,5 +1,5 @@
-// What is to be told to people or programs outside the federation: a message about a job to its
-// owner, and the record of a usage to whoever keeps accounts.
+// Defines the notifications for recipients outside the federation: job notifications for owners,
+// and usage records for accounting systems.
 
 import type { JobId, Sid, SiteName } from '../../base/ids.ts'
 import type { Microcredits } from '../../base/units.ts'
@@ -8,16 +8,16 @@ import type { UsageTotal } from '../../rules/jobs/run.ts'
 import type { TaskReason } from '../../rules/jobs/task-reason.ts'
 import type { NearlySpent } from '../../rules/jobs/users/allowance.ts'
 
-/** A job as it was then. */
+/** A snapshot of a job at the time of the notification. */
 export interface JobNotice {
   readonly kind: NoticeKind
   readonly epochMs: number
   readonly job: JobId
   readonly name: string
   readonly user: string
-  /** Comma-separated mail addresses; '' for the one that the site has for this user. */
+  /** Comma-separated email addresses; '' for the address that the site has for this user. */
   readonly to: string
-  /** `open` unless the job is over. */
+  /** `open` unless the job has ended. */
   readonly state: 'open' | 'done' | 'failed' | 'cancelled' | 'expired'
   readonly total: number
   readonly done: number
@@ -25,19 +25,21 @@ export interface JobNotice {
   readonly cancelled: number
   readonly spent: Microcredits
   readonly budget: Microcredits
-  /** One sentence for people. */
+  /** One-line status shown to users. */
   readonly detail: string
-  /** With `fail` and `end`: the failed task with the lowest number. */
+  /** For `fail` and `end`: the failed task with the lowest number. */
   readonly failure?: {
     readonly task: number
     readonly reason?: TaskReason
     readonly detail: string
   }
-  /** With `budget`: not the job's own is nearly spent, but this; `name`: of a person or project. */
+  /**
+   * For `budget`: the user or project allowance that is nearly spent, if not the job's own budget.
+   */
   readonly allowance?: NearlySpent & { readonly name: string; readonly until: string }
 }
 
-/** The final usage of a tranche that ran here for another site. */
+/** The final usage of a tranche that this site ran for another site. */
 export interface UsageNotice {
   readonly kind: 'usage'
   readonly epochMs: number
@@ -47,19 +49,19 @@ export interface UsageNotice {
   readonly home: SiteName
   readonly job: string
   readonly cores: number
-  /** When this site took the work. */
+  /** When this site accepted the work. */
   readonly heldEpochMs: number
   readonly used: UsageTotal
   readonly amount: Microcredits
-  /** How many of its tasks failed; absent: unknown. */
+  /** Number of failed tasks; absent if unknown. */
   readonly failed?: number
-  /** Absent: an OGF usage record. */
+  /** Absent for an OGF usage record. */
   readonly format?: 'apel'
 }
 
 export type Notice = JobNotice | UsageNotice
 
 export interface NoticeTables {
-  /** key kind/id */
+  /** By `kind/id`. */
   notices: Notice
 }

@@ -1,13 +1,13 @@
-// Requests of an operator about holds, payments and other sites, and the answer to them.
+// Defines an operator's requests about credit holds, payments and other sites, and their responses.
 
 import type { Hash, Sid, SiteName } from '../../base/ids.ts'
 import type { Microcredits } from '../../base/units.ts'
 import type { RelationRequest } from './relation-records.ts'
 
-/** `hold` is the beginning of the hold's sid; a tranche's id is one. */
+/** `hold` is a prefix of the hold's sid, such as a tranche id. */
 export type OperatorRequest =
   | RelationRequest
-  /** Without an amount: the whole claim. */
+  /** Without an amount, accepts the entire claim. */
   | { readonly verb: 'accept'; readonly hold: string; readonly amount?: Microcredits }
   | {
       readonly verb: 'dispute'
@@ -17,11 +17,11 @@ export type OperatorRequest =
       readonly doc: Hash | ''
     }
   | { readonly verb: 'offer'; readonly hold: string; readonly amount: Microcredits }
-  /** Agrees to the other side's last proposal. An amount must be the same as proposed. */
+  /** Agrees to the other site's latest proposal. An amount, if given, must match the proposal. */
   | { readonly verb: 'agree'; readonly hold: string; readonly amount?: Microcredits }
   | { readonly verb: 'clause'; readonly hold: string }
   | { readonly verb: 'ruling'; readonly hold: string; readonly note: string }
-  /** The host asks for that much less than it has claimed. */
+  /** The host reduces its claim by this amount. */
   | { readonly verb: 'forgive_claim'; readonly hold: string; readonly amount: Microcredits }
   | {
       readonly verb: 'forgive_balance'
@@ -29,7 +29,7 @@ export type OperatorRequest =
       readonly amount: Microcredits
       readonly reference: string
     }
-  /** A ruling as the arbiter of a contract between two other sites; `hold` is the whole sid. */
+  /** Rules as the arbiter of a contract between two other sites. `hold` is the full sid. */
   | { readonly verb: 'rule'; readonly hold: Sid; readonly amount: Microcredits }
   | {
       readonly verb: 'settle'
@@ -40,7 +40,7 @@ export type OperatorRequest =
     }
   | { readonly verb: 'settle_agree'; readonly settle: string }
   | { readonly verb: 'close'; readonly site: SiteName; readonly forgive: boolean }
-  /** `job` is a prefix of its id. Without an amount: all that has not been refunded yet. */
+  /** `job` is a prefix of the job id. Without an amount, refunds everything not yet refunded. */
   | { readonly verb: 'refund'; readonly job: string; readonly amount?: Microcredits }
   | {
       readonly verb: 'topup'
@@ -49,13 +49,13 @@ export type OperatorRequest =
       readonly amount: Microcredits
     }
 
-/** The result of a request, for people. */
+/** The result of a request, as shown to the operator. */
 export interface OperatorResponse {
   readonly sids: readonly Sid[]
   readonly detail: string
-  /** A signed text that the operator has to pass on; '' when there is none. */
+  /** A signed text that the operator must forward; '' if there is none. */
   readonly note: string
-  /** What is still open, with reasons. */
+  /** Items that remain open, with reasons. */
   readonly left: readonly string[]
   /** The microcredits of a refund or a top-up, as a decimal string. */
   readonly amount?: string

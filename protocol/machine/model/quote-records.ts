@@ -1,5 +1,5 @@
-// Rounds of auctions for jobs that nobody has submitted, and what the caller is told of them. They
-// are only in memory.
+// Defines the records of auction rounds for unsubmitted jobs, and the quotes and estimates returned
+// to the caller. They are not persisted.
 
 import type { SiteName } from '../../base/ids.ts'
 import type { Microcredits } from '../../base/units.ts'
@@ -10,67 +10,67 @@ import type { Plan } from '../../rules/market/plans.ts'
 import type { Auction } from './home-records.ts'
 
 export interface Quote extends Pick<Auction, 'id' | 'openedEpochMs' | 'entries' | 'unnamed'> {
-  /** The caller that waits for the answer. */
+  /** The caller that is waiting for the response. */
   readonly request: string
   readonly document: JobDocument & Constraints
   readonly tasks: number
-  /** The signed call, for sites that a link is still made to. */
+  /** The signed call, for sites that are still being connected. */
   readonly call: string
 }
 
 export interface QuotedPlan extends Plan {
-  /** The cost if the tasks run as long as earlier ones of this name did; absent: nobody knows. */
+  /** The cost if the tasks run as long as earlier ones with this name; absent if unknown. */
   readonly usual?: Microcredits
 }
 
 export interface Quoted extends Pick<Auction, 'entries' | 'unnamed'> {
   readonly tasks: number
-  /** The job's own, or what is left of the money that pays for it, if that is less. */
+  /** The smaller of the job's budget and the remaining funds that pay for it. */
   readonly budget: Microcredits
-  /** By bidder: how many tasks the credit there covers. */
+  /** By bidder: the number of tasks that the credit at that site covers. */
   readonly takes: Readonly<Record<string, number>>
-  /** First those to show, the cheapest first; then others, as far as they are kept. */
+  /** The plans to display, cheapest first, followed by the other retained plans. */
   readonly plans: readonly QuotedPlan[]
   readonly shown: number
-  /** With those that are not kept. */
+  /** Total number of plans, including those not retained. */
   readonly all: number
-  /** The place of the plan whose sites would get the job if nobody chose a plan. */
+  /** Index of the plan whose sites would receive the job if no plan were selected. */
   readonly best: number
-  /** A later moment at which a site's price list has it much cheaper. */
+  /** A later time at which a site's list price is much lower. */
   readonly later?: {
     readonly site: SiteName
     readonly epochMs: number
     readonly cost: Microcredits
   }
-  /** The job's begin time, if that is later: the times of the plans count from it. */
+  /** The job's begin time, if it is in the future. The times in the plans are relative to it. */
   readonly beginsEpochMs?: number
-  /** The job's queue, if it is closed now. */
+  /** The job's queue, if it is currently closed. */
   readonly queue?: { readonly name: string; readonly opensEpochMs: number }
 }
 
-/** What a job would cost by the offers that are known; no site was asked. */
+/** The cost of a job estimated from the cached offers, without contacting any site. */
 export interface Estimated {
   readonly tasks: number
-  /** The job's own, or what is left of the money that pays for it, if that is less. */
+  /** The smaller of the job's budget and the remaining funds that pay for it. */
   readonly budget: Microcredits
-  /** Sites that could win it: the cheapest first, and only so many of them. */
+  /** A limited number of eligible sites, cheapest first. */
   readonly sites: readonly EstimatedSite[]
-  /** The others that could. */
+  /** Number of further eligible sites. */
   readonly more: number
-  /** At the dearest of all of them, and no more than the budget. */
+  /** The highest cost among the eligible sites, capped at the budget. */
   readonly highest: Microcredits
-  /** Why the first of the other sites cannot. */
+  /** The first ineligible sites, with reasons. */
   readonly unfit: readonly (Unfit & { readonly site: SiteName })[]
   readonly moreUnfit: number
 }
 
 export interface EstimatedSite {
   readonly site: SiteName
-  /** All tasks there, each for its whole walltime. */
+  /** The cost of all tasks at this site, each for its full walltime. */
   readonly cost: Microcredits
-  /** How many tasks have room there now. */
+  /** Number of tasks that could start there now. */
   readonly slots: number
-  /** Tasks that wait there already. */
+  /** Number of tasks already queued there. */
   readonly queued: number
   readonly speedPermille: number
 }

@@ -1,10 +1,11 @@
-// Records of this site's relations with other members: where their credit limits come from, who has
-// left or is blocked, and what homes report about the allocations that this site granted.
+// Defines the records of this site's relations with other members: the source of their credit
+// limits, departed and blocked sites, and what homes report about the allocations that this site
+// granted.
 
 import type { Sid, SiteName } from '../../base/ids.ts'
 import type { Microcredits } from '../../base/units.ts'
 
-/** A site whose jobs do not run here, or one of its users. */
+/** A site, or one of its users, whose jobs may not run here. */
 export interface Block {
   readonly site: SiteName
   readonly user?: string
@@ -34,14 +35,14 @@ export interface UsageReport {
 }
 
 export type RelationRequest =
-  /** The authority `site` has paid for work on its allocations. */
+  /** Records that the authority `site` has paid for work on its allocations. */
   | {
       readonly verb: 'settle_allocations'
       readonly site: SiteName
       readonly amount: Microcredits
       readonly reference: string
     }
-  /** The config decides the site's credit limit again. */
+  /** Resets the site's credit limit to the configured one. */
   | { readonly verb: 'credit_default'; readonly site: SiteName }
   | { readonly verb: 'retire'; readonly site: SiteName; readonly forgive: boolean }
   | { readonly verb: 'reinstate'; readonly site: SiteName }
@@ -49,14 +50,14 @@ export type RelationRequest =
   | ({ readonly verb: 'unblock' } & Pick<Block, 'site' | 'user'>)
 
 export interface RelationTables {
-  /** key site: the limit that the ledger had when its source was recorded */
+  /** By site: the limit in the ledger when its source was recorded. */
   creditSources: { readonly limit: Microcredits; readonly source: 'config' | 'operator' }
-  /** key site: `closed` lasts until the site connects again, `retired` until it is reinstated */
+  /** By site. `closed` lasts until the site reconnects, `retired` until it is reinstated. */
   departed: { readonly kind: 'closed' | 'retired'; readonly sinceEpochMs: number }
-  /** key site, or user@site */
+  /** By site, or by `user@site`. */
   blocked: Block
-  /** key sid of an allocation that this site granted */
+  /** By the sid of an allocation that this site granted. */
   allocationUsage: AllocationUsage
-  /** key project/home/month */
+  /** By `project/home/month`. */
   projectUsage: ProjectUsage & { readonly home: SiteName }
 }

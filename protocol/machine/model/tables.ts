@@ -1,8 +1,8 @@
-// The state of a node: records by key in named tables. Stored tables survive a crash. Volatile
-// tables are empty after a start. Cold tables are stored, but not held in memory.
+// Defines the state of a site as keyed records in named tables. Stored tables survive a crash.
+// Volatile tables are empty after startup. Cold tables are stored but not held in memory.
 //
-// Invariant: each record that waits for something has a timer in `timers`, so no state waits for
-// ever.
+// Invariant: every record that waits for something has a timer in `timers`, so no state waits
+// forever.
 
 import type { FederationId, JobId, Sid, SiteName, TrancheId } from '../../base/ids.ts'
 import type { Signer } from '../../base/note.ts'
@@ -40,7 +40,7 @@ import type { Quote } from './quote-records.ts'
 import { volatileTrustTables, type TrustTables } from './trust-records.ts'
 import type { UsersTables } from './user-records.ts'
 
-/** The identity and the config of this node; constant between a start and the next. */
+/** The identity and configuration of this site. It changes only at startup or on a reload. */
 export interface Self {
   readonly site: SiteName
   readonly federation: FederationId
@@ -52,65 +52,67 @@ export interface Self {
     readonly task: Microcredits
     readonly coreHour: Microcredits
     readonly gibHour: Microcredits
-    /** Absent: 0. */
+    /** Defaults to 0. */
     readonly gpuHour?: Microcredits
     readonly speedPermille: number
     readonly loadFactorMaxPermille: number
   }
-  /** When and on how many cores jobs of other sites may run; absent: always, on all. */
+  /** The hours and cores available to guest jobs; unrestricted if absent. */
   readonly guests?: GuestRules | undefined
-  /** The rows that count before the tariff; absent: none. */
+  /** Price rows that override the tariff, if any. */
   readonly prices?: HostPrices
   readonly market: {
     readonly windowMs: number
     readonly bidValidSeconds: number
     readonly leaseSeconds: number
     readonly acceptSeconds: number
-    /** How often a running tranche is claimed; then how much may be claimed and not accepted. */
+    /**
+     * Interval between interim claims, followed by the share that may be claimed but not accepted.
+     */
     readonly interimSeconds: number
     readonly exposurePermille: number
-    /** Share of a hold that the clause may take while we stay silent; 0: nothing. */
+    /** Share of a hold that the host may take under the clause if this site does not respond. */
     readonly autoPermille: number
     readonly arbiter: SiteName | ''
     readonly awardWithinSeconds: number
     readonly shortlistSites: number
-    /** How much work is taken beyond free cores, in thousandths of all cores. */
+    /** Amount of work accepted beyond the free cores, in thousandths of all cores. */
     readonly queueAheadPermille: number
     readonly roundRetryMsMin: number
     readonly roundRetryMsMax: number
     /**
-     * What becomes of a call when the site's own program for prices does not answer: a refusal, or
-     * the posted price. Absent: there is no such program.
+     * The fallback if the pricing program does not respond: refuse the call, or bid the list price.
+     * Absent if there is no pricing program.
      */
     readonly bidderFails?: 'refuse' | 'posted' | undefined
   }
   readonly credit: {
     readonly defaultLimit: Microcredits
     readonly limits: ReadonlyMap<SiteName, Microcredits>
-    /** By authority, or `*`: the most unpaid work on its allocations [GRANT-5]. */
+    /** By authority, or `*`: the limit on unpaid work on its allocations [GRANT-5]. */
     readonly allocations?: ReadonlyMap<string, Microcredits>
   }
   readonly offers: { readonly validSeconds: number; readonly heartbeatMs: number }
   readonly attributes: readonly { readonly name: string; readonly value: string | number }[]
   readonly keepResultsSeconds: number
-  /** The limit for the results of one task, which the offer publishes. */
+  /** The size limit for the results of one task, which is published in the offer. */
   readonly resultsMibMax?: number
-  /** Undefined: all tasks run under the node's own account. */
+  /** If undefined, all tasks run under the daemon's account. */
   readonly accounts?: AccountRules | undefined
-  /** Undefined: all jobs are equal, and the oldest goes first. */
+  /** If undefined, all jobs have equal priority and the oldest goes first. */
   readonly queues?: QueueRules | undefined
-  /** Undefined: nobody's spending is limited. */
+  /** The rules for users and projects. If undefined, spending is unlimited. */
   readonly people?: UsersRules | undefined
   readonly jobsOpenMax: number
-  /** The largest budget of a job that sets none; absent: `defaultBudgetMin`. */
+  /** Maximum budget of a job that sets none. Defaults to `defaultBudgetMin`. */
   readonly defaultBudgetMax?: Microcredits
-  /** Whether each final usage of other sites' work is noted for who keeps accounts. */
+  /** Whether a usage record is exported for the final usage of each guest tranche. */
   readonly usageRecords?: boolean
   readonly billing?: BillingRules
-  /** Whether owners can be told of their jobs. */
+  /** Whether job notifications can be sent to owners. */
   readonly tellsOwners?: boolean
   readonly draining: boolean
-  /** Absent: `limits.linkedToAll`. All members must have the same value [LINK-1]. */
+  /** Defaults to `limits.linkedToAll`. All members must use the same value [LINK-1]. */
   readonly linkedToAll?: number
 }
 
@@ -120,11 +122,11 @@ export interface MemberRecord {
   /** '' for the founder. */
   readonly policy: string
   readonly addresses: readonly string[]
-  /** The geneses of its later epochs and its changes of keys, in order. */
+  /** The geneses of its later epochs and its key rotations, in order. */
   readonly renewals: readonly string[]
 }
 
-/** What the scheduler has beyond cores and memory. */
+/** The scheduler's resources other than cores and memory. */
 export interface CapacityMore {
   readonly abilities: readonly Ability[]
   readonly nodesTotal: number
@@ -133,7 +135,7 @@ export interface CapacityMore {
   readonly licences: readonly License[]
   /** Names of the scheduler's queues. */
   readonly queues: readonly string[]
-  /** Attributes that the scheduler reports; those in the config override them. */
+  /** Attributes reported by the scheduler. Configured attributes override them. */
   readonly attributes: Self['attributes']
 }
 
@@ -154,7 +156,7 @@ export interface QueueFigures
   readonly name: string
 }
 
-/** The newest figures of the local scheduler and the spool. */
+/** The latest capacity of the local scheduler and the spool. */
 export interface CapacityRecord {
   readonly observedEpochMs: number
   readonly coresTotal: number
@@ -168,15 +170,15 @@ export interface CapacityRecord {
   readonly walltimeSecondsMax: number
   readonly spoolBytesFree: number
   readonly reachable: boolean
-  /** Size of most nodes; undefined: there is one node, and a task may have it whole. */
+  /** The most common node size. If undefined, there is one node and a task may use all of it. */
   readonly node?: { readonly cores: number; readonly memoryMib: number }
-  /** What a task can have together; undefined: the largest of each. */
+  /** The largest possible task sizes. If undefined, all per-task limits can be combined. */
   readonly largest?: readonly LargestTask[]
-  /** Undefined: nothing beyond cores and memory. */
+  /** Undefined if there are no resources other than cores and memory. */
   readonly more?: CapacityMore
-  /** Of queues that rows of the price list name; the figures above are without them. */
+  /** Capacity of the queues named in the price list. The values above exclude them. */
   readonly queues?: readonly QueueFigures[]
-  /** Sentences for this site's operator: why there is less than was set up, or nothing. */
+  /** Messages for the operator that explain why less capacity than configured is available. */
   readonly reasons?: readonly string[]
 }
 
@@ -185,106 +187,115 @@ export interface CoreTables
   federationNote: string
   members: MemberRecord
   invites: { readonly expiresEpochMs: number; readonly usedBy: string }
-  /** key peer */
+  /** By peer. */
   delivery: { readonly acked: number }
-  /** key peer/number: statements that were not acknowledged yet */
+  /** By `peer/number`: statements that have not been acknowledged yet. */
   outbox: string
-  /** key peer: why its statements are refused */
+  /** By peer: why its statements are refused. */
   troubles: { readonly detail: string; readonly epochMs: number }
-  /** key 'own' */
+  /** Key 'own'. */
   offerSequence: number
-  /** key sid: notes of tariffs, sent with bids */
+  /** By sid: the signed notes of tariffs, which are sent with bids. */
   tariffNotes: string
   ownTariff: Sid
-  /** volatile: key the rates: our tariff that has them */
+  /** Volatile. By rates: the local tariff that has them. */
   tariffsByRates: Sid
-  /** volatile: key 'own': tariffs for graphics processors of the last hour [PRICE-3] */
+  /** Volatile. Key 'own': the on-demand tariffs published in the last hour [PRICE-3]. */
   tariffsAsked: readonly { readonly home: SiteName; readonly epochMs: number }[]
   jobs: Job
-  /** key job: written once */
+  /** By job. Written once. */
   jobNotes: { readonly note: string; readonly document: JobDocument }
-  /** key job: inputs that the home has made for jobs that inherit */
+  /** By job: the inputs that the home has merged for jobs that inherit files. */
   inherited: InheritedInputs
-  /** key job/round */
+  /** By `job/round`. */
   auctions: Auction
-  /** key auction id: the auction's key in `auctions` */
+  /** By auction id: the auction's key in `auctions`. */
   auctionKeys: string
   homeContracts: HomeContract
   homeTranches: HomeTranche
-  /** key job/task */
+  /** By `job/task`. */
   homeTasks: HomeTask
-  /** key home/auction */
+  /** By `home/auction`. */
   openBids: OpenBid & { readonly slots: number; readonly note: string }
   hostContracts: HostContract
-  /** key contract: written once */
+  /** By contract. Written once. */
   hostJobs: { readonly note: string; readonly document: JobDocument; readonly job: JobId }
   hostTranches: HostTranche
-  /** key tranche/task */
+  /** By `tranche/task`. */
   hostTasks: HostTask
-  /** key home/job: jobs of other sites that the administrator has ended here */
+  /** By `home/job`: guest jobs that the administrator has cancelled. `words` is the reason. */
   guestsEnded: { readonly words: string }
-  /** key host: until when the leases of our tranches there last [PULSE-1] */
+  /** By host: when the leases renewed by its last heartbeat expire [PULSE-1]. */
   pulsesHeard: number
-  /** key home: our newest pulse that it has answered */
+  /** By home: the latest heartbeat that it has acknowledged. */
   pulsesAnswered: { readonly sentEpochMs: number; readonly leaseUntilEpochMs: number }
-  /** key kind/id: epoch ms */
+  /** By `kind/id`: the due time in epoch milliseconds. */
   timers: number
 
-  /** volatile: key 'own': names of `members` in order; key 'last': the site of the last exchange */
+  /**
+   * Volatile. Key 'own': the sorted member names. In `exchanged`, key 'last': the last exchange's
+   * peer.
+   */
   roster: readonly SiteName[]
   exchanged: SiteName
-  /** volatile: key site */
+  /** Volatile. By site. */
   links: {
     readonly up: true
     readonly sentThrough: number
-    /** Its counter fits our log, so statements are delivered. */
+    /** Set if the peer's counter is consistent with the local log, so statements are delivered. */
     readonly heard: boolean
-    /** Its counter has arrived, whatever it is. */
+    /** Set once the peer's counter has arrived, whatever its value. */
     readonly told: boolean
   }
-  /** volatile: key site: failed attempts to link to it; none is made until then [LINK-3] */
+  /** Volatile. By site: failed connection attempts, and the end of the backoff [LINK-3]. */
   unreached: { readonly tries: number; readonly untilEpochMs: number; readonly epochMs: number }
-  /** volatile: key auction id: rounds without a job */
+  /** Volatile. By auction id: rounds for quotes, which have no job. */
   quotes: Quote
-  /** volatile: key site: auctions whose calls are sent when it is linked */
+  /** Volatile. By site: auctions whose calls are sent once it is linked. */
   callsWaiting: readonly string[]
-  /** volatile: key site: its counter has arrived since the process started [DELIVER-5] */
+  /** Volatile. By site: peers whose counter has arrived since the daemon started [DELIVER-5]. */
   heardPeers: { readonly epochMs: number }
-  /** volatile: key 'own': when the process started and first heard from a peer, 0 = not yet */
+  /**
+   * Volatile. Key 'own': when the daemon started and first received a peer's counter (0 if not
+   * yet).
+   */
   begun: { readonly epochMs: number; readonly isNew: boolean; readonly heardEpochMs: number }
-  /** volatile: key tranche: its host, whose pulses renew the lease */
+  /** Volatile. By tranche: the host whose heartbeats renew its lease. */
   liveTranches: SiteName
-  /** volatile: key site: how far we have read its copy of the statements between us */
+  /** Volatile. By site: progress in reading its copy of the statements between the two sites. */
   histories: { readonly cursor: string; readonly isRead: boolean; readonly isAhead: boolean }
-  /** volatile: key site */
+  /** Volatile. By site. */
   offers: KeptOffer
-  /** volatile: key 'own' */
+  /** Volatile. Key 'own'. */
   capacity: CapacityRecord
-  /** volatile: key 'own': where the offer is for guests, what our own jobs go by [GUEST-4] */
+  /**
+   * Volatile. Key 'own': the capacity for local jobs, if the offer describes guest capacity
+   * [GUEST-4].
+   */
   ownFigures: OwnFigures
-  /** key queue/, or queue/user */
+  /** By `queue/` or `queue/user`. */
   queueUse: QueueUse
-  /** key user: recent use, for fair shares */
+  /** By user: recent usage, for fair share. */
   used: Used
-  /** key 'own': an operator has drained the site */
+  /** Key 'own': present while an operator has drained the site. */
   drained: { readonly sinceEpochMs: number; readonly reason: string }
-  /** volatile: key 'own' */
+  /** Volatile. Key 'own'. */
   submitRefusals: SubmitRefusals
-  /** volatile: key home/auction: the last calls of other sites */
+  /** Volatile. By `home/auction`: recent calls from other sites. */
   answeredCalls: AnsweredCall
-  /** volatile: key home/auction */
+  /** Volatile. By `home/auction`: open queries to the pricing program. */
   openQuestions: OpenQuestion
-  /** volatile: key 'own': what the site's own program has said for the offer; absent: nothing */
+  /** Volatile. Key 'own': the pricing program's factor for the offer, if it has set one. */
   offerFactor: { readonly askedEpochMs: number; readonly factorPermille?: number }
-  /** volatile: key 'own' */
+  /** Volatile. Key 'own'. */
   offerState: {
     readonly publishedEpochMs: number
     readonly digest: string
     readonly pace: Pace
   }
-  /** volatile: key 'own' */
+  /** Volatile. Key 'own'. */
   addresses: readonly string[]
-  /** volatile: key name */
+  /** Volatile. By name. */
   counters: number
 }
 
@@ -305,13 +316,16 @@ export interface Pace {
 }
 
 export interface InheritedInputs {
-  /** Grows when the owner alters the dependencies. Trees that were requested before are ignored. */
+  /**
+   * Generation, incremented when the owner alters the dependencies. Older merge results are
+   * ignored.
+   */
   readonly wish: number
   readonly inputs?: InputTree
   readonly past: Past
   /** Tasks whose files are in the inputs. */
   readonly from: readonly { readonly job: JobId; readonly tasks: Ranges }[]
-  /** Size of the inputs as calls name it. */
+  /** The input size announced in calls for bids. */
   readonly bytesCalled: number
   readonly tries: number
 }

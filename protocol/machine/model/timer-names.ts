@@ -1,4 +1,7 @@
-// The names of timers. They are keys of the stored table `timers`, so a kind is never renamed.
+// Defines the names of timers. They are keys of the stored table `timers`, so a kind is never
+// renamed. Less obvious kinds: `forget` purges a job, `keep` abandons a hosted tranche, `order`
+// retries a control command, `pulse` sends a heartbeat, `speak` enables public statements after
+// startup, and `wanted` requests missing receipts.
 
 const timerKinds = [
   'bid',

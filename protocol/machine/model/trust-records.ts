@@ -1,51 +1,52 @@
-// Records that guard against lies and failures of sites: heads of logs and their cosignatures,
-// proofs of lies, allocations to be proven, reconciliations, and decisions of operators.
+// Defines the records that guard against dishonest or failing sites: log heads and their
+// cosignatures, evidence of misbehavior, holds awaiting proof, reconciliations and operator
+// decisions.
 
 import type { ContractId, Hash, Sid, SiteName } from '../../base/ids.ts'
 import type { Microcredits } from '../../base/units.ts'
 import type { EvidenceKind } from '../../rules/ledger/statement.ts'
 import type { RelationTables } from './relation-records.ts'
 
-/** The newest head of another log that this site has checked and cosigned. */
+/** The latest head of another log that this site has verified and cosigned. */
 export interface HeldHead {
   readonly site: SiteName
   readonly origin: string
   readonly size: number
   readonly root: Hash
-  /** The checkpoint as its log signed it. */
+  /** The checkpoint as signed by its log. */
   readonly note: string
   readonly seenEpochMs: number
 }
 
-/** A witness's cosignature on one of our heads. */
+/** A witness's cosignature on one of this site's heads. */
 export interface Cosigned {
   readonly size: number
   readonly root: Hash
   readonly seconds: number
-  /** The signature line under the checkpoint's text. */
+  /** The signature line below the checkpoint's text. */
   readonly line: string
 }
 
-/** A head that others have shown, while its log has not proven that our stored head fits it. */
+/** A head seen by other sites that its log has not yet proven consistent with the stored head. */
 export interface Challenge {
   readonly site: SiteName
   readonly size: number
   readonly root: Hash
   readonly note: string
   readonly sinceEpochMs: number
-  /** The log was up for an hour and has proven nothing. */
+  /** Set if the log has provided no proof for an hour. */
   readonly overdue: boolean
 }
 
 export interface ReconcileRecord {
   readonly epochMs: number
-  /** Numbers of the newest statements of both sequences right after the agreement. */
+  /** Latest statement numbers of both sequences immediately after the agreement. */
   readonly issued: number
   readonly received: number
-  /** Offers since then that were not agreed to, and when the last of them was made. */
+  /** Number of unanswered offers since then, followed by the time of the last one. */
   readonly tries: number
   readonly offeredEpochMs: number
-  /** The numbers of both sequences when it was last checked whether the pair is quiet. */
+  /** The numbers of both sequences at the last check for inactivity. */
   readonly seenIssued: number
   readonly seenReceived: number
 }
@@ -57,7 +58,7 @@ export interface PaymentRecord {
   readonly payer: 'us' | 'them'
 }
 
-/** The first proof that a site lied in one epoch. */
+/** The first proof that a site misbehaved in one epoch. */
 export interface KeptEvidence {
   readonly accused: SiteName
   readonly epoch: number
@@ -65,34 +66,34 @@ export interface KeptEvidence {
   /** Hash of the document. */
   readonly doc: Hash
   readonly document: string
-  /** One sentence for people. */
+  /** One-line description shown to operators. */
   readonly what: string
-  /** The site that showed it; '' when this site found it itself. */
+  /** The site that sent it; '' if this site found it. */
   readonly from: SiteName | ''
-  /** Our own statement about it; '' when there is none. */
+  /** This site's statement about it; '' if there is none. */
   readonly sid: Sid | ''
   readonly epochMs: number
 }
 
 export interface TrustTables extends RelationTables {
-  /** key sid: policies and allocations, in the order of arrival */
+  /** By sid: policies and allocations, in order of arrival. */
   charter: { readonly note: string; readonly order: number }
-  /** key origin */
+  /** By origin. */
   heads: HeldHead
-  /** key witness: the newest few */
+  /** By witness: its most recent cosignatures. */
   cosigned: readonly Cosigned[]
-  /** key origin */
+  /** By origin. */
   challenges: Challenge
-  /** key hold: holds of ours on an allocation that we have to prove to their hosts */
+  /** By hold: this site's holds on an allocation that it must prove to their hosts. */
   proofsOwed: { readonly host: SiteName; readonly index: number }
-  /** key hold: our final claims under a clause, and when each witness saw them in our log */
+  /** By hold: final claims under a clause, and when each witness saw them in the local log. */
   clauseWatch: {
     readonly index: number
     readonly first: Readonly<Record<string, number>>
     readonly newest: Readonly<Record<string, number>>
   }
   /**
-   * key hold: holds on an allocation at this host; `size` of the proven head, 0 before the proof
+   * By hold: holds on an allocation at this host. `size` is that of the proven head, or 0 before.
    */
   holdChecks: {
     readonly home: SiteName
@@ -101,24 +102,24 @@ export interface TrustTables extends RelationTables {
     readonly index: number
     readonly size: number
   }
-  /** key 'own': why this site issues nothing any more [RECOVER-1] */
+  /** Key 'own': why this site has stopped issuing statements [RECOVER-1]. */
   quarantine: { readonly peer: SiteName; readonly detail: string; readonly epochMs: number }
-  /** key accused/epoch */
+  /** By `accused/epoch`. */
   evidence: KeptEvidence
-  /** key sid of a contract: its home has accepted less than was agreed [EXPOSURE-2] */
+  /** By contract sid: contracts whose home has left more unaccepted than agreed [EXPOSURE-2]. */
   exposed: { readonly home: SiteName; readonly epochMs: number; readonly detail: string }
-  /** key peer: the last reconciliation, and offers since then */
+  /** By peer: the last reconciliation, and the offers since then. */
   reconciles: ReconcileRecord
-  /** key site/reference: payments and gifts that we have stated, each once */
+  /** By `site/reference`: payments and write-offs that this site has stated, each only once. */
   payments: PaymentRecord
-  /** key hold: our rulings as an arbiter */
+  /** By hold: this site's rulings as an arbiter. */
   rulings: { readonly note: string; readonly amount: Microcredits }
 
-  /** volatile: key site: it asked for our head before we could show one [DELIVER-8] */
+  /** Volatile. By site: head requests that arrived before a head could be published [DELIVER-8]. */
   headsOwed: { readonly kind: 'head_wanted'; readonly known: string; readonly also: string }
-  /** volatile: key peer/accused/epoch: when one of the two sent the other this proof */
+  /** Volatile. By `peer/accused/epoch`: when either site last sent the other this proof. */
   evidenceSent: number
-  /** volatile: key size: our newest heads, as they were signed */
+  /** Volatile. By size: this site's latest signed heads. */
   ownHeads: { readonly size: number; readonly note: string }
 }
 

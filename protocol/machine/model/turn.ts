@@ -1,8 +1,9 @@
-// The context of one step: state to read and write, and the effects to come. All handlers share one
-// draft. So a step succeeds as a whole, or an assertion breaks and it changes nothing.
+// Defines the context of one step: the state to read and write, and the pending effects. All
+// handlers share one draft, so a step either succeeds completely or fails an assertion and changes
+// nothing.
 //
-// Invariant: statements, reports and acks are only marked here. The end of the step sends them in
-// groups. Messages that refer to statements of the step are sent after those.
+// Invariant: handlers only mark statements, reports and acks; the end of the step sends them in
+// batches. Messages that refer to statements of the step are sent after those statements.
 
 import { smallest } from '../../base/earliest.ts'
 import { compareBytes, type JobId, type SiteName, type TrancheId } from '../../base/ids.ts'
@@ -17,28 +18,30 @@ export interface Turn {
   readonly now: number
   readonly view: Draft<CoreTables>
   readonly effects: Effect[]
-  /** Messages that refer to statements of this step, and are sent after them. */
+  /** Messages that refer to statements of this step and are sent after them. */
   readonly trailing: Effect[]
-  /** Jobs of ours to look at: waiting tasks may find a host, or the job may be over. */
+  /**
+   * Local jobs to process, because their pending tasks may be placeable or the job may have ended.
+   */
   readonly toPlace: Set<JobId>
-  /** Peers to send statements of the outbox or an acknowledgement to. */
+  /** Peers that are due outbox statements or an acknowledgment. */
   readonly toDeliver: Set<SiteName>
   /** Tranches at this host to report to their home. */
   readonly toReport: Set<TrancheId>
-  /** Tranches of this home whose host gets an acknowledgement. */
+  /** Tranches of this home whose host is due an acknowledgment. */
   readonly toAck: Set<TrancheId>
-  /** Queues of this home that have more room than before. */
+  /** Queues of this home that have gained capacity. */
   readonly freedQueues: Set<string>
-  /** Sites that are proven to have lied in this step. They get no work, and lose their bids. */
+  /** Sites proven dishonest in this step. They receive no work, and their bids are dropped. */
   readonly accused: Set<SiteName>
-  /** Witnesses whose cosignature on our head has arrived. */
+  /** Witnesses whose cosignature on the local head has arrived. */
   readonly cosigned: Set<SiteName>
 }
 
 /**
- * Changes fields of a record, always from its newest state: a copy that was read earlier in the
- * step may be old. Does nothing when there is no such record. Jobs have `changeJob`, which counts
- * them in their queues, too.
+ * Updates fields of a record, always starting from its latest state, because a copy read earlier in
+ * the step may be stale. Has no effect if the record does not exist. For jobs use `changeJob`,
+ * which also updates the queue counts.
  */
 export function change<K extends Exclude<keyof CoreTables, 'jobs'>>(
   { view }: Pick<Turn, 'view'>,
@@ -73,17 +76,17 @@ export function count(turn: Pick<Turn, 'view'>, name: string): void {
   turn.view.put('counters', name, (turn.view.get('counters', name) ?? 0) + 1)
 }
 
-/** Answers the caller of the local API that waits for `request`. */
-export function answer(turn: Turn, request: string, told: Answer): void {
-  turn.effects.push({ kind: 'answer', request, answer: told })
+/** Responds to the local API caller that is waiting for `request`. */
+export function answer(turn: Turn, request: string, response: Answer): void {
+  turn.effects.push({ kind: 'answer', request, answer: response })
 }
 
-/** The next deadline, or undefined when nothing waits. */
+/** Returns the next timer deadline, or undefined if no timer is set. */
 export function wakeAt(tables: Tables): number | undefined {
   return smallest(tables.get('timers') ?? new Map())
 }
 
-/** Deadlines that have passed, the earliest first, ties by name. */
+/** Returns the expired timers, earliest first, with ties sorted by name. */
 export function dueTimers(view: Draft<CoreTables>, now: number): string[] {
   return view
     .upTo('timers', now)

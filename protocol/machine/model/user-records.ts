@@ -1,4 +1,4 @@
-// The records of the people of a site: which keys are whose.
+// Defines the records of a site's users: key ownership, the admin log, projects and spending.
 
 import type { Microcredits } from '../../base/units.ts'
 import type { Period } from '../../rules/jobs/users/allowance.ts'
@@ -6,64 +6,69 @@ import type { Period } from '../../rules/jobs/users/allowance.ts'
 /** A user key, or an SSH key that may vouch for further user keys. */
 export interface KnownKey {
   readonly user: string
-  /** The number of the account of this machine that it was proven by; -1: none. */
+  /** The uid of the local account that proved the key; -1 if none. */
   readonly account: number
   /** The login that proved it, if that differs from `user`, as `ada@uni.example` does. */
   readonly login?: string
-  /** ssh: an SSH key vouched for it; bound: the administrator did; browser: a key of the person. */
+  /**
+   * What vouched for the key. ssh: an SSH key; bound: the administrator; browser: a key of the
+   * user.
+   */
   readonly how: 'login' | 'ssh' | 'bound' | 'browser'
-  /** What the user or the administrator calls it. */
+  /** The label given by the user or the administrator. */
   readonly about: string
   readonly sinceEpochMs: number
   /**
-   * removed: it may do nothing any more, and its jobs stay the person's. forgotten: the person has
-   * left, and nobody controls its jobs but operators [NAME-5].
+   * removed: the key is revoked, and its jobs still belong to the user. forgotten: the user was
+   * removed, and only operators control the key's jobs [NAME-5].
    */
   readonly state: 'good' | 'removed' | 'forgotten'
-  /** The line of an SSH key; absent for a user key. */
+  /** The public key line of an SSH key; absent for a user key. */
   readonly ssh?: string
-  /** Of a browser: until when it may speak. */
+  /** For a browser: when the key expires. */
   readonly untilEpochMs?: number
-  /** Of a browser: it may look at what the administrator sees. */
+  /** For a browser: set if it may view what the administrator sees. */
   readonly admin?: 1
-  /** Of a browser: it may look at the books, and never speaks for the person who let it in. */
+  /**
+   * For a browser: set if it may view the accounts. It never acts as the user who authorized it.
+   */
   readonly auditor?: 1
 }
 
-/** What somebody did for the whole site, in the words of the command line. */
+/** An admin log entry. `what` describes the action in command-line syntax. */
 export interface Act {
   readonly epochMs: number
   readonly who: string
   readonly what: string
-  /** Of the ledger, where it says what was done. */
+  /** Index of the ledger entry that records the action, if any. */
   readonly entry?: number
 }
 
 export interface HeardProject {
-  /** Of this site. */
+  /** The project's users at this site. */
   readonly people: readonly string[]
-  /** The most for one person in a period; absent: no limit. */
+  /** The per-user limit for a period; absent if unlimited. */
   readonly each?: { readonly amount: Microcredits; readonly period: Period }
-  /** What it gets in a period, all together; absent: not told. */
+  /** The project's total allowance per period; absent if not reported. */
   readonly most?: Microcredits
-  /** Its allowance is spent, and its jobs go behind all others. */
+  /** Set if its allowance is exhausted, so that its jobs have the lowest priority. */
   readonly isSlow?: true
 }
 
 export interface UsersTables {
-  /** key: of a user in hexadecimal, or the hash of an SSH key's line */
+  /** By user key in hex, or by the hash of an SSH key's line. */
   keys: KnownKey
-  /** key: the time in 15 digits, and a number */
+  /** The admin log, by 15-digit timestamp and sequence number. */
   acts: Act
   /**
-   * key of a person in `spending`, without the month: the last month of the period, and the
-   * allowance that was told to be nearly spent
+   * By a user's key in `spending` without the month: the last month of the period, and the
+   * allowance that the user was notified is nearly spent.
    */
   allowancesTold: string
-  /** key project: what its authority has said last */
+  /** By project: the latest response from its authority. */
   projects: HeardProject
   /**
-   * volatile: key payer/month, or payer/held: what it has spent then, and what is held for it now
+   * Volatile. By `payer/month`: the amount spent. By `payer/held`: the amount currently reserved.
    */
   spending: Microcredits
 }
