@@ -1,12 +1,12 @@
-// Writes down what was done for the whole site, and by whom.
+// Records administrative actions and who performed them in the admin log.
 
 import type { EventOf } from '../model/events.ts'
 import type { Turn } from '../model/turn.ts'
 
-const keptMs = 400 * 86_400_000
+const retentionMs = 400 * 86_400_000
 export const actsMax = 10_000
 
-/** The oldest go when they are too old, or too many. */
+/** Appends an entry, and deletes the oldest entries beyond the age and count limits. */
 export function onActed({ view, now }: Turn, { who, what, entry }: EventOf<'acted'>): void {
   const time = String(now).padStart(15, '0')
   let number = 0
@@ -19,6 +19,6 @@ export function onActed({ view, now }: Turn, { who, what, entry }: EventOf<'acte
   })
   const all = [...view.entries('acts')].toSorted(([a], [b]) => (a < b ? -1 : 1))
   for (const [at, [key, { epochMs }]] of all.entries()) {
-    if (now - epochMs > keptMs || all.length - at > actsMax) view.remove('acts', key)
+    if (now - epochMs > retentionMs || all.length - at > actsMax) view.remove('acts', key)
   }
 }

@@ -1,5 +1,6 @@
-// Carries out an operator's requests about one hold: accept, dispute, propose, agree, forgive.
-// Invariant: an operator can issue nothing that the ledger's rules would refuse to a machine.
+// Executes an operator's requests about one credit hold: accept, dispute, propose, agree, forgive.
+// Invariant: an operator cannot issue any statement that the ledger's rules would refuse from the
+// daemon.
 
 import { trancheIdOf, type Sid } from '../../base/ids.ts'
 import { ok, type Outcome } from '../../base/outcome.ts'
@@ -30,17 +31,17 @@ function findHold(turn: Turn, prefix: string): Found {
   }
   const [only] = found
   if (found.length > 1) {
-    return refused('ambiguous', `${found.length} holds begin with ${prefix}; add digits`)
+    return refused('ambiguous', `${found.length} holds start with ${prefix}; add more digits`)
   }
   if (only) return ok(only)
-  return refused('not_found', `no hold ${prefix} is remembered here; see gridnode ledger open`)
+  return refused('not_found', `hold ${prefix} not found at this site; see gridnode ledger open`)
 }
 
 function refused(code: string, detail: string): Found & { readonly ok: false } {
   return { ok: false, refusal: { code, detail } }
 }
 
-/** A hold with a final claim that is not over; `as` says which of its two sites we have to be. */
+/** Finds a hold with a final claim. `as` is the role that this site must have in it. */
 function findFinal(turn: Turn, prefix: string, as: 'home' | 'host' | 'either'): FinalClaim {
   const found = findHold(turn, prefix)
   if (!found.ok) return found
@@ -49,8 +50,8 @@ function findFinal(turn: Turn, prefix: string, as: 'home' | 'host' | 'either'): 
   if (as !== 'either' && hold[as] !== site) {
     return refused(
       'conflict',
-      `hold ${short(hold.sid)} is for ${hold[as]} to speak about: it is ` +
-        `its ${as}, this site its ${as === 'home' ? 'host' : 'home'}`,
+      `only ${hold[as]}, the ${as} of hold ${short(hold.sid)}, can do this; this site is its ` +
+        `${as === 'home' ? 'host' : 'home'}`,
     )
   }
   const claim = hold.claims.find(({ final }) => final === 1)
@@ -59,28 +60,28 @@ function findFinal(turn: Turn, prefix: string, as: 'home' | 'host' | 'either'): 
       'conflict',
       hold.endedIndex > 0
         ? `hold ${short(hold.sid)} has ended: ${hold.state}`
-        : `${hold.host} has not made its final claim on hold ${short(hold.sid)} yet`,
+        : `${hold.host} has not issued its final claim on hold ${short(hold.sid)} yet`,
     )
   }
   return ok({ hold, claim, other: hold.home === site ? hold.host : hold.home })
 }
 
-/** While results are still on their way it is too early to end the hold. */
+/** Rejects ending a hold while its results are still in transit. */
 function tooEarly(turn: Turn, hold: HoldRecord): Answered | undefined {
   const tranche = turn.view.get('homeTranches', trancheIdOf(hold.sid))
   if (tranche?.state.kind !== 'live' || hasAllResults(turn, tranche)) return undefined
   return conflict(
-    'results of it are still on their way; say it when they are here, or when the ' +
-      'lease has ended',
+    'results are still being transferred; try again when they have arrived or the lease has ' +
+      'expired',
   )
 }
 
-/** Updates the tranche behind the hold after the statement. */
-function after(turn: Turn, hold: HoldRecord, spoke: Answered): Answered {
-  if (!spoke.ok) return spoke
+/** Updates the hold's tranche after a statement was issued. */
+function after(turn: Turn, hold: HoldRecord, result: Answered): Answered {
+  if (!result.ok) return result
   if (hold.home === turn.self.site) freeIfEnded(turn, trancheIdOf(hold.sid))
   else finishResolvedOf(turn, hold.home)
-  return spoke
+  return result
 }
 
 export function accept(turn: Turn, { hold: prefix, amount }: RequestOf<'accept'>): Answered {
@@ -88,64 +89,71 @@ export function accept(turn: Turn, { hold: prefix, amount }: RequestOf<'accept'>
   if (!found.ok) return found
   const hold = found.value
   if (hold.home !== turn.self.site) {
-    return conflict(`this site is the host of hold ${short(hold.sid)}; ${hold.home} accepts`)
+    return conflict(
+      `this site is the host of hold ${short(hold.sid)}; only ${hold.home} can accept it`,
+    )
   }
   const claim = hold.claims.at(-1)
   if (hold.state === 'done') {
     const accepted = formatCredits(hold.accepted)
-    return answered(`hold ${short(hold.sid)} is done: ${accepted} were accepted`)
+    return answered(`hold ${short(hold.sid)} is done: ${accepted} was accepted`)
   }
   if (!claim || hold.endedIndex > 0) {
-    return conflict(`nothing is claimed of hold ${short(hold.sid)}, which is ${hold.state}`)
+    return conflict(`hold ${short(hold.sid)} is ${hold.state} and has no open claim`)
   }
   const early = claim.final === 1 ? tooEarly(turn, hold) : undefined
   if (early) return early
-  const wanted = amount ?? (claim.final === 1 ? hold.asks : claim.amount)
-  if (wanted > claim.amount) {
-    return conflict(`${formatCredits(claim.amount)} are claimed, no more can be accepted`)
+  const requested = amount ?? (claim.final === 1 ? hold.asks : claim.amount)
+  if (requested > claim.amount) {
+    return conflict(`cannot accept more than the ${formatCredits(claim.amount)} claimed`)
   }
-  if (wanted < hold.accepted || (wanted === hold.accepted && wanted < hold.asks)) {
-    const detail = `${formatCredits(hold.accepted)} are accepted already`
-    return wanted === hold.accepted ? answered(detail) : conflict(detail)
+  if (requested < hold.accepted || (requested === hold.accepted && requested < hold.asks)) {
+    const detail = `${formatCredits(hold.accepted)} is already accepted`
+    return requested === hold.accepted ? answered(detail) : conflict(detail)
   }
-  const final = claim.final === 1 && wanted === claim.amount ? 1 : 0
+  const final = claim.final === 1 && requested === claim.amount ? 1 : 0
   const issued = issue(turn, {
     kind: 'accept',
     to: hold.host,
     hold: hold.sid,
     usage: claim.sid,
-    amount: wanted,
+    amount: requested,
     final,
   })
-  return after(turn, hold, answerFromLedger(issued, hold.host, `accepted ${formatCredits(wanted)}`))
+  return after(
+    turn,
+    hold,
+    answerFromLedger(issued, hold.host, `accepted ${formatCredits(requested)}`),
+  )
 }
 
-export function dispute(turn: Turn, asked: RequestOf<'dispute'>): Answered {
-  const found = findFinal(turn, asked.hold, 'home')
+export function dispute(turn: Turn, request: RequestOf<'dispute'>): Answered {
+  const found = findFinal(turn, request.hold, 'home')
   if (!found.ok) return found
   const { hold, claim } = found.value
   if (hold.endedIndex > 0) return conflict(`hold ${short(hold.sid)} is ${hold.state}`)
   const early = tooEarly(turn, hold)
   if (early) return early
-  const most = microcredits(claim.amount - hold.accepted)
-  if (asked.contested === 0n || asked.contested > most) {
+  const max = microcredits(claim.amount - hold.accepted)
+  if (request.contested === 0n || request.contested > max) {
     return conflict(
-      `${formatCredits(claim.amount)} are claimed and ` +
-        `${formatCredits(hold.accepted)} accepted: contest more than nothing, at most ` +
-        formatCredits(most),
+      `${formatCredits(claim.amount)} is claimed and ${formatCredits(hold.accepted)} accepted; ` +
+        'the contested amount must be above 0 and at most ' +
+        formatCredits(max),
     )
   }
-  const rest = microcredits(claim.amount - asked.contested)
-  const detail = `contested ${formatCredits(asked.contested)}, accepted ${formatCredits(rest)}`
-  if (hold.disputed === asked.reason && hold.accepted === rest) return answered(`${detail} already`)
+  const rest = microcredits(claim.amount - request.contested)
+  const detail = `contested ${formatCredits(request.contested)}, accepted ${formatCredits(rest)}`
+  if (hold.disputed === request.reason && hold.accepted === rest)
+    return answered(`already ${detail}`)
   const issued = issue(turn, {
     kind: 'dispute',
     to: hold.host,
     hold: hold.sid,
     usage: claim.sid,
-    contested: asked.contested,
-    reason: asked.reason,
-    doc: asked.doc,
+    contested: request.contested,
+    reason: request.reason,
+    doc: request.doc,
   })
   return after(turn, hold, answerFromLedger(issued, hold.host, detail))
 }
@@ -157,18 +165,18 @@ export function offer(turn: Turn, { hold: prefix, amount }: RequestOf<'offer'>):
   if (hold.endedIndex > 0) return conflict(`hold ${short(hold.sid)} is ${hold.state}`)
   if (amount < hold.accepted || amount > hold.asks) {
     return conflict(
-      `${formatCredits(hold.accepted)} are accepted and ` +
-        `${formatCredits(hold.asks)} asked for: offer something between`,
+      `the offer must be between the ${formatCredits(hold.accepted)} accepted and the ` +
+        `${formatCredits(hold.asks)} requested`,
     )
   }
-  const detail = `proposed to ${other} to end it at ${formatCredits(amount)}`
+  const detail = `proposed to ${other} to settle at ${formatCredits(amount)}`
   for (const [sid, proposal] of turn.view.entries('ledgerProposals')) {
     const same =
       proposal.kind === 'resolve' &&
       proposal.hold === hold.sid &&
       proposal.from === turn.self.site &&
       proposal.amount === amount
-    if (same) return answered(`${detail} already: ${short(sid)} waits`)
+    if (same) return answered(`already ${detail}: ${short(sid)} is pending`)
   }
   const issued = issue(turn, { kind: 'resolve', to: other, side: 'offer', hold: hold.sid, amount })
   return answerFromLedger(issued, other, detail)
@@ -186,7 +194,7 @@ export function agree(turn: Turn, { hold: prefix, amount }: RequestOf<'agree'>):
   }
   if (!newest) {
     if (hold.state === 'done') return answered(`hold ${short(hold.sid)} is done`)
-    return notFound(`${other} has proposed nothing about hold ${short(hold.sid)}`)
+    return notFound(`${other} has made no proposal for hold ${short(hold.sid)}`)
   }
   if (amount !== undefined && amount !== newest.amount) {
     return conflict(
@@ -194,32 +202,33 @@ export function agree(turn: Turn, { hold: prefix, amount }: RequestOf<'agree'>):
     )
   }
   const issued = issue(turn, { kind: 'resolve', to: other, side: 'agree', resolve: newest.sid })
-  const detail = `agreed: it ends at ${formatCredits(newest.amount)}`
+  const detail = `agreed to settle at ${formatCredits(newest.amount)}`
   return after(turn, hold, answerFromLedger(issued, other, detail))
 }
 
-/** [CLAUSE-3] An operator may call for it only after the agreed time, by our own clock. */
+/** [CLAUSE-3] An operator may invoke the clause only after the agreed time, by the local clock. */
 export function clause(turn: Turn, { hold: prefix }: RequestOf<'clause'>): Answered {
   const found = findFinal(turn, prefix, 'host')
   if (!found.ok) return found
   const { hold, claim } = found.value
   if (hold.endedIndex > 0) return conflict(`hold ${short(hold.sid)} is ${hold.state}`)
-  const most = clauseMax(turn.view, hold)
-  if (most === 0n) return conflict('the contract has no clause for a home that stays silent')
-  if (hold.disputed !== '') return conflict(`${hold.home} has disputed it: ${hold.disputed}`)
+  const max = clauseMax(turn.view, hold)
+  if (max === 0n) return conflict('the contract has no clause for an unresponsive home')
+  if (hold.disputed !== '') return conflict(`${hold.home} has disputed the claim: ${hold.disputed}`)
   const accept_s = turn.view.get('ledgerContracts', hold.contract)?.terms.accept_s ?? 0
   const leftMs = hold.claimedEpochMs + accept_s * 1000 - turn.now
   if (leftMs > 0) {
-    return conflict(`${hold.home} has ${Math.ceil(leftMs / 1000)} s more to answer the claim`)
+    return conflict(`${hold.home} still has ${Math.ceil(leftMs / 1000)} s to respond to the claim`)
   }
-  const amount = most < hold.asks ? most : hold.asks
-  const detail = `called for the clause: ${formatCredits(amount)} of ${formatCredits(claim.amount)}`
+  const amount = max < hold.asks ? max : hold.asks
+  const detail = `invoked the clause: ${formatCredits(amount)} of ${formatCredits(claim.amount)}`
   if (hold.accepted >= amount) {
     return conflict(
-      `${formatCredits(hold.accepted)} are accepted, the clause gives ` + formatCredits(amount),
+      `${formatCredits(hold.accepted)} is already accepted, and the clause yields only ` +
+        formatCredits(amount),
     )
   }
-  if (hold.clause >= amount) return answered(`${detail}, already`)
+  if (hold.clause >= amount) return answered(`already ${detail}`)
   const issued = issue(turn, {
     kind: 'resolve',
     to: hold.home,
@@ -237,8 +246,8 @@ export function ruling(turn: Turn, { hold: prefix, note }: RequestOf<'ruling'>):
   if (!found.ok) return found
   const { hold, other } = found.value
   const read = readRuling(note)
-  if (!read.ok) return conflict(`not a ruling: ${read.refusal.detail}`)
-  if (hold.endedIndex > 0) return answered(`hold ${short(hold.sid)} is ${hold.state} already`)
+  if (!read.ok) return conflict(`invalid ruling: ${read.refusal.detail}`)
+  if (hold.endedIndex > 0) return answered(`hold ${short(hold.sid)} is already ${hold.state}`)
   const { amount } = read.value.ruling
   const issued = issue(turn, {
     kind: 'resolve',
@@ -248,11 +257,11 @@ export function ruling(turn: Turn, { hold: prefix, note }: RequestOf<'ruling'>):
     amount,
     note,
   })
-  const detail = `ruled: it ends at ${formatCredits(amount)}`
+  const detail = `settled by ruling at ${formatCredits(amount)}`
   return after(turn, hold, answerFromLedger(issued, other, detail))
 }
 
-/** Asks for `amount` less than was claimed. The same request again changes nothing. */
+/** Reduces the claim by `amount`. Repeating the request has no effect. */
 export function forgive(
   turn: Turn,
   { hold: prefix, amount }: RequestOf<'forgive_claim'>,
@@ -260,23 +269,23 @@ export function forgive(
   const found = findFinal(turn, prefix, 'host')
   if (!found.ok) return found
   const { hold } = found.value
-  const most = microcredits(hold.claimed - hold.accepted)
-  if (amount === 0n || amount > most) {
+  const max = microcredits(hold.claimed - hold.accepted)
+  if (amount === 0n || amount > max) {
     return conflict(
-      `${formatCredits(hold.claimed)} are claimed and ` +
-        `${formatCredits(hold.accepted)} accepted: forgive more than nothing, at most ` +
-        formatCredits(most),
+      `${formatCredits(hold.claimed)} is claimed and ${formatCredits(hold.accepted)} accepted; ` +
+        'the forgiven amount must be above 0 and at most ' +
+        formatCredits(max),
     )
   }
-  const asks = microcredits(hold.claimed - amount)
-  const detail = `of ${formatCredits(hold.claimed)} this site asks for ${formatCredits(asks)}`
-  if (hold.endedIndex > 0 || hold.asks <= asks) return answered(`${detail} or less already`)
+  const reduced = microcredits(hold.claimed - amount)
+  const detail = `reduced the claim of ${formatCredits(hold.claimed)} to ${formatCredits(reduced)}`
+  if (hold.endedIndex > 0 || hold.asks <= reduced) return answered(`already ${detail} or less`)
   const issued = issue(turn, {
     kind: 'resolve',
     to: hold.home,
     side: 'forgive',
     hold: hold.sid,
-    amount: asks,
+    amount: reduced,
   })
   return after(turn, hold, answerFromLedger(issued, hold.home, detail))
 }

@@ -1,6 +1,6 @@
-// Carries out an operator's requests about money. A request that the ledger would refuse, or that
-// makes no sense now, is refused with what to do instead. The same request again issues nothing
-// new; only partial refunds and top-ups add up.
+// Executes an operator's accounting requests. A request that the ledger would refuse, or that does
+// not apply now, is rejected with advice. Repeating a request issues nothing new; only partial
+// refunds and top-ups accumulate.
 
 import { unreachable } from '../../base/assert.ts'
 import type { EventOf } from '../model/events.ts'
@@ -14,57 +14,57 @@ import type { Answered } from './responses.ts'
 
 export function onOperatorRequest(
   turn: Turn,
-  { request, asked }: EventOf<'operatorRequested'>,
+  { request, asked: params }: EventOf<'operatorRequested'>,
 ): void {
-  const spoke = carryOut(turn, asked)
-  count(turn, spoke.ok ? `operator_${asked.verb}` : 'operator_refused')
-  if (spoke.ok) answer(turn, request, { kind: 'spoken', ...spoke.value })
-  else answer(turn, request, { kind: 'refused', ...spoke.refusal })
+  const result = execute(turn, params)
+  count(turn, result.ok ? `operator_${params.verb}` : 'operator_refused')
+  if (result.ok) answer(turn, request, { kind: 'spoken', ...result.value })
+  else answer(turn, request, { kind: 'refused', ...result.refusal })
 }
 
-function carryOut(turn: Turn, asked: OperatorRequest): Answered {
-  switch (asked.verb) {
+function execute(turn: Turn, params: OperatorRequest): Answered {
+  switch (params.verb) {
     case 'accept':
-      return holds.accept(turn, asked)
+      return holds.accept(turn, params)
     case 'dispute':
-      return holds.dispute(turn, asked)
+      return holds.dispute(turn, params)
     case 'offer':
-      return holds.offer(turn, asked)
+      return holds.offer(turn, params)
     case 'agree':
-      return holds.agree(turn, asked)
+      return holds.agree(turn, params)
     case 'clause':
-      return holds.clause(turn, asked)
+      return holds.clause(turn, params)
     case 'ruling':
-      return holds.ruling(turn, asked)
+      return holds.ruling(turn, params)
     case 'forgive_claim':
-      return holds.forgive(turn, asked)
+      return holds.forgive(turn, params)
     case 'forgive_balance':
-      return pairs.forgive(turn, asked)
+      return pairs.forgive(turn, params)
     case 'rule':
-      return pairs.rule(turn, asked)
+      return pairs.rule(turn, params)
     case 'settle':
-      return pairs.settle(turn, asked)
+      return pairs.settle(turn, params)
     case 'settle_agree':
-      return pairs.agree(turn, asked)
+      return pairs.agree(turn, params)
     case 'close':
-      return pairs.close(turn, asked)
+      return pairs.close(turn, params)
     case 'refund':
-      return refund(turn, asked)
+      return refund(turn, params)
     case 'topup':
-      return topup(turn, asked)
+      return topup(turn, params)
     case 'settle_allocations':
-      return pairs.settleAllocations(turn, asked)
+      return pairs.settleAllocations(turn, params)
     case 'credit_default':
-      return relations.creditByConfig(turn, asked)
+      return relations.creditByConfig(turn, params)
     case 'retire':
-      return relations.retire(turn, asked)
+      return relations.retire(turn, params)
     case 'reinstate':
-      return relations.reinstate(turn, asked)
+      return relations.reinstate(turn, params)
     case 'block':
-      return relations.block(turn, asked)
+      return relations.block(turn, params)
     case 'unblock':
-      return relations.unblock(turn, asked)
+      return relations.unblock(turn, params)
     default:
-      return unreachable(asked)
+      return unreachable(params)
   }
 }

@@ -1,5 +1,5 @@
-// Carries out an operator's requests about another site: payments outside, gifts, rulings for
-// others, and the end of all business with a site that will not come back.
+// Executes an operator's requests about another site: external payments, write-offs, rulings as an
+// arbiter, and closing the account of a site that has left permanently.
 
 import type { Sid, SiteName } from '../../base/ids.ts'
 import { ok, refuse } from '../../base/outcome.ts'
@@ -33,34 +33,37 @@ function paymentKey(site: SiteName, reference: string): string {
   return `${site}/${reference}`
 }
 
-/** A reference names one payment with a site. The same payment again changes nothing. */
+/** A reference identifies one payment with a site. Repeating the same payment has no effect. */
 function knownPayment(
   turn: Turn,
   site: SiteName,
   reference: string,
-  said: Omit<PaymentRecord, 'sid'>,
+  payment: Omit<PaymentRecord, 'sid'>,
 ): Answered | undefined {
   const known = turn.view.get('payments', paymentKey(site, reference))
   if (!known) return undefined
   const same =
-    known.kind === said.kind && known.amount === said.amount && known.payer === said.payer
-  if (same) return answered(`said already, by statement ${known.sid.slice(0, 16)}`)
+    known.kind === payment.kind && known.amount === payment.amount && known.payer === payment.payer
+  if (same) return answered(`already recorded in statement ${known.sid.slice(0, 16)}`)
   return conflict(
-    `the reference '${reference}' stands for ${formatCredits(known.amount)}; give ` +
-      'this one another with --reference',
+    `reference '${reference}' is already used for ${formatCredits(known.amount)}; choose ` +
+      'another with --reference',
   )
 }
 
-function keepPayment(turn: Turn, key: string, { sid, ...said }: PaymentRecord): void {
+function storePayment(turn: Turn, key: string, { sid, ...payment }: PaymentRecord): void {
   const { view } = turn
   let size = 0
   for (const _ of view.entries('payments')) size++
   const [oldest] = view.entries('payments')
   if (size >= paymentsMax && oldest) view.remove('payments', oldest[0])
-  view.put('payments', key, { sid, ...said })
+  view.put('payments', key, { sid, ...payment })
 }
 
-/** If more is paid than owed, the payee owes the rest, and the payer's limit for it applies. */
+/**
+ * Rejects an overpayment that would leave the payee owing more than the payer's credit limit
+ * allows.
+ */
 function overpaid(
   { view }: Turn,
   payer: SiteName,
@@ -71,17 +74,16 @@ function overpaid(
   const limit = creditLimit(view, payer, payee)
   if (owed <= 0n || owed <= limit) return undefined
   return conflict(
-    `with that ${payee} would owe ${payer} ` +
-      `${formatCredits(microcredits(owed))}, and may owe it ${formatCredits(limit)}: pay what is ` +
-      'owed, or raise the limit first',
+    `${payee} would then owe ${payer} ${formatCredits(microcredits(owed))}, above its limit of ` +
+      `${formatCredits(limit)}; pay only what is owed, or raise the limit first`,
   )
 }
 
-export function settle(turn: Turn, asked: RequestOf<'settle'>): Answered {
-  const { site, amount, payer, reference } = asked
+export function settle(turn: Turn, request: RequestOf<'settle'>): Answered {
+  const { site, amount, payer, reference } = request
   const unknown = unknownSite(turn, site)
   if (unknown) return unknown
-  if (amount === 0n) return conflict('expected more than nothing')
+  if (amount === 0n) return conflict('the amount must be greater than 0')
   const known = knownPayment(turn, site, reference, { kind: 'offer', amount, payer })
   if (known) return known
   const [from, to] = payer === 'us' ? [turn.self.site, site] : [site, turn.self.site]
@@ -97,13 +99,13 @@ export function settle(turn: Turn, asked: RequestOf<'settle'>): Answered {
   })
   if (issued.ok) {
     const { sid } = issued.value
-    keepPayment(turn, paymentKey(site, reference), { kind: 'offer', sid, amount, payer })
+    storePayment(turn, paymentKey(site, reference), { kind: 'offer', sid, amount, payer })
   }
   const who = payer === 'us' ? 'this site has' : `${site} has`
   return answerFromLedger(
     issued,
     site,
-    `said that ${who} paid ${formatCredits(amount)}; it ` + `counts when ${site} agrees`,
+    `recorded that ${who} paid ${formatCredits(amount)}; this takes effect when ${site} agrees`,
   )
 }
 
@@ -116,13 +118,18 @@ export function agree(turn: Turn, { settle: prefix }: RequestOf<'settle_agree'>)
   )
   const [only] = found
   if (found.length > 1) {
-    return refuse({ code: 'ambiguous', detail: `${found.length} begin with ${prefix}; add digits` })
+    return refuse({
+      code: 'ambiguous',
+      detail: `${found.length} payments start with ${prefix}; add more digits`,
+    })
   }
   if (!only) {
     for (const [key, { kind }] of view.entries('payments')) {
-      if (kind === 'agree' && key.includes(`/=${prefix}`)) return answered('agreed already')
+      if (kind === 'agree' && key.includes(`/=${prefix}`)) return answered('already agreed')
     }
-    return notFound(`no payment ${prefix} waits for this site's word; see gridnode ledger open`)
+    return notFound(
+      `no payment ${prefix} is awaiting this site's agreement; see gridnode ledger open`,
+    )
   }
   const over = overpaid(turn, only.debtor, only.creditor, only.amount)
   if (over) return over
@@ -131,7 +138,7 @@ export function agree(turn: Turn, { settle: prefix }: RequestOf<'settle_agree'>)
   if (issued.ok) {
     const { sid } = issued.value
     const key = paymentKey(only.from, `=${only.sid}`)
-    keepPayment(turn, key, { kind: 'agree', sid, amount: only.amount, payer })
+    storePayment(turn, key, { kind: 'agree', sid, amount: only.amount, payer })
   }
   return answerFromLedger(
     issued,
@@ -146,33 +153,34 @@ export function forgive(
 ): Answered {
   const unknown = unknownSite(turn, site)
   if (unknown) return unknown
-  const said = { kind: 'forgive', amount, payer: 'them' } as const
-  const known = knownPayment(turn, site, reference, said)
+  const payment = { kind: 'forgive', amount, payer: 'them' } as const
+  const known = knownPayment(turn, site, reference, payment)
   if (known) return known
   const owed = balanceOf(turn.view, turn.self.site, site)
   if (amount === 0n || amount > owed) {
     return conflict(
-      `${site} owes ${formatCredits(microcredits(owed > 0n ? owed : 0n))}: forgive ` +
-        'more than nothing and no more than that',
+      `${site} owes ${formatCredits(microcredits(owed > 0n ? owed : 0n))}; the forgiven amount ` +
+        'must be above 0 and at most that',
     )
   }
   const issued = issue(turn, { kind: 'settle', to: site, side: 'forgive', amount, reference })
-  if (issued.ok) keepPayment(turn, paymentKey(site, reference), { ...said, sid: issued.value.sid })
+  if (issued.ok)
+    storePayment(turn, paymentKey(site, reference), { ...payment, sid: issued.value.sid })
   const detail = `forgave ${formatCredits(amount)} of ${formatCredits(owed)}`
   return answerFromLedger(issued, site, detail)
 }
 
-/** [GRANT-6] The host's receipt needs no agreement: it only lowers its own claim. */
+/** [GRANT-6] The host's receipt needs no agreement, because it only lowers the host's own claim. */
 export function settleAllocations(
   turn: Turn,
   { site, amount, reference }: RequestOf<'settle_allocations'>,
 ): Answered {
   const unknown = unknownSite(turn, site)
   if (unknown) return unknown
-  const said = { kind: 'forgive', amount, payer: 'them' } as const
-  // One bank transfer may pay both accounts, so their references are kept apart.
+  const payment = { kind: 'forgive', amount, payer: 'them' } as const
+  // One bank transfer may pay both accounts, so their references have separate namespaces.
   const name = `allocations: ${reference}`
-  const known = knownPayment(turn, site, name, said)
+  const known = knownPayment(turn, site, name, payment)
   if (known) return known
   const owed = microcredits(owedByAuthority(turn, site))
   if (amount === 0n || amount > owed) {
@@ -188,7 +196,7 @@ export function settleAllocations(
     amount: zeroMicrocredits,
     reference: paymentReference({ amount, reference }),
   })
-  if (issued.ok) keepPayment(turn, paymentKey(site, name), { ...said, sid: issued.value.sid })
+  if (issued.ok) storePayment(turn, paymentKey(site, name), { ...payment, sid: issued.value.sid })
   return answerFromLedger(
     issued,
     site,
@@ -197,53 +205,55 @@ export function settleAllocations(
   )
 }
 
-/** A signed text for the two sites. This site's ledger gets no entry. */
+/** Signs a ruling for the two disputing sites. It adds no entry to this site's ledger. */
 export function rule(turn: Turn, { hold, amount }: RequestOf<'rule'>): Answered {
   const { view, self, now } = turn
-  if (isQuarantined(turn)) return conflict('this site is in quarantine: gridnode ledger recover')
+  if (isQuarantined(turn))
+    return conflict('this site is in quarantine; run gridnode ledger recover')
   const known = view.get('rulings', hold)
   if (known && known.amount !== amount) {
     const at = readRuling(known.note)
     return conflict(
-      `this site has ruled ${formatCredits(known.amount)} for this hold already` +
+      `this site has already ruled ${formatCredits(known.amount)} for this hold` +
         (at.ok ? `, at ${at.value.ruling.at} (epoch ms)` : ''),
     )
   }
   const { federation: fed } = openHead(view)
   const note = known?.note ?? sealRuling({ fed, hold, amount, at: now }, self.signer.statement)
   view.put('rulings', hold, { note, amount })
-  const detail = `ruled that hold ${hold.slice(0, 16)} ends at ${formatCredits(amount)}`
+  const detail = `ruled that hold ${hold.slice(0, 16)} is settled at ${formatCredits(amount)}`
   return ok({ sids: [], detail, note, left: [] })
 }
 
-/** [CLOSE-1] Ends all business with a site that will not come back. What is owed stays owed. */
-export function close(turn: Turn, { site, forgive: gift }: RequestOf<'close'>): Answered {
+/** [CLOSE-1] Ends all business with a site that has left permanently. Debts remain. */
+export function close(turn: Turn, { site, forgive: shouldForgive }: RequestOf<'close'>): Answered {
   const { view, self } = turn
   const unknown = unknownSite(turn, site)
   if (unknown) return unknown
-  if (isQuarantined(turn)) return conflict('this site is in quarantine: gridnode ledger recover')
+  if (isQuarantined(turn))
+    return conflict('this site is in quarantine; run gridnode ledger recover')
   if (reach(turn, site)) {
     return conflict(
-      `${site} is connected; close is for a site that will not come back. For one ` +
-        `that is here: gridnode ledger credit ${site} 0`,
+      `${site} is connected; close is only for a site that has left permanently. To stop its ` +
+        `credit instead, run: gridnode ledger credit ${site} 0`,
     )
   }
   if (!isNear(turn, site) && !wasMissed(turn, site)) {
     return conflict(
-      `there was no need of a link to ${site} lately, so it may be there. It is ` +
-        'looked for now; say it again in a minute',
+      `${site} has not been contacted recently and may still be up; connecting now, try again ` +
+        'in a minute',
     )
   }
   const before = new Set(openHolds(turn, site).map(({ sid }) => sid))
   const sids: Sid[] = []
   for (const [, tranche] of Array.from(view.entries('hostTranches'))) {
     const isOpen = tranche.home === site && tranche.phase !== 'settled'
-    if (isOpen) abandon(turn, tranche, `${site} is gone`, issueUnchecked)
+    if (isOpen) abandon(turn, tranche, `${site} has left the federation`, issueUnchecked)
   }
   for (const { sid } of openHolds(turn, site)) {
-    endUnusedHold(turn, sid, `${site} is gone`, issueUnchecked)
+    endUnusedHold(turn, sid, `${site} has left the federation`, issueUnchecked)
   }
-  if (gift) forgiveAll(turn, site, sids)
+  if (shouldForgive) forgiveAll(turn, site, sids)
   const tasks = giveUpHost(turn, site)
   if (creditLimit(view, self.site, site) !== zeroMicrocredits) {
     const issued = issueUnchecked(turn, { kind: 'credit', to: site, limit: zeroMicrocredits })
@@ -256,8 +266,8 @@ export function close(turn: Turn, { site, forgive: gift }: RequestOf<'close'>): 
   const open = openHolds(turn, site)
   const ended = before.size - open.length
   const detail =
-    `closed with ${site}: ${ended} holds ended, ${tasks} tranches of ours there ` +
-    'given up, its credit here is 0'
+    `closed the account with ${site}: ${ended} holds ended, ${tasks} tranches at that site ` +
+    'abandoned, its credit limit set to 0'
   return ok({
     sids,
     detail,
@@ -291,21 +301,21 @@ function whyOpen({ self, view }: Turn, hold: HoldRecord): string {
   const grant = hold.grant === '' ? undefined : view.get('ledgerGrants', hold.grant)
   if (hold.home === self.site && grant) {
     return (
-      `${name} of this site there keeps ${formatCredits(hold.amount - hold.accepted)} of ` +
-      `the allocation ${grant.name}: a project gets that back when ${grant.authority} also ` +
-      `closes with ${hold.host}`
+      `${name} of this site reserves ${formatCredits(hold.amount - hold.accepted)} of ` +
+      `allocation ${grant.name}; a project recovers that amount when ${grant.authority} also ` +
+      `closes its account with ${hold.host}`
     )
   }
   if (hold.home === self.site) {
     return (
-      `${name} of this site there, ${formatCredits(hold.amount)}: only ${hold.host} can ` +
-      'give it up; it keeps nothing of a budget here'
+      `${name} of this site, ${formatCredits(hold.amount)}: only ${hold.host} can release it; ` +
+      'it reserves no budget here'
     )
   }
   const open = microcredits(hold.claimed - hold.accepted)
   return (
-    `${name} of ${hold.home} here, ${formatCredits(open)} claimed and not accepted: ` +
-    '--forgive gives it up'
+    `${name} of ${hold.home}, ${formatCredits(open)} claimed but not accepted: use --forgive ` +
+    'to write it off'
   )
 }
 
@@ -315,7 +325,7 @@ function balanceLeft({ view, self }: Turn, site: SiteName): string[] {
   const amount = formatCredits(microcredits(owed > 0n ? owed : -owed))
   return [
     owed > 0n
-      ? `${site} owes ${amount}: gridnode ledger forgive ${site} gives it up`
-      : `this site owes ${site} ${amount}, for whoever is its heir`,
+      ? `${site} owes ${amount}; to write it off, run gridnode ledger forgive ${site}`
+      : `this site owes ${site} ${amount}, payable to its successor`,
   ]
 }

@@ -17,7 +17,7 @@ import { conflict, notFound, type Answered } from './responses.ts'
 
 type Request<Verb> = Extract<OperatorRequest, { readonly verb: Verb }>
 
-/** [ALLOW-8] A refund is recorded in the months of the job's charges, the newest first. */
+/** [ALLOW-8] A refund is recorded in the months of the job's charges, newest first. */
 export function refund(turn: Turn, request: Request<'refund'>): Answered {
   const { job: prefix, amount: requested } = request
   const { view, self, now } = turn
@@ -28,10 +28,10 @@ export function refund(turn: Turn, request: Request<'refund'>): Answered {
   if (!newest) return notFound(`no job ${prefix} has been charged; see gridnode report --by job`)
   const { job: id, user, project } = newest
   if (records.some(([, { job }]) => job !== id)) {
-    return conflict(`several jobs begin with ${prefix}; add digits`)
+    return conflict(`several jobs start with ${prefix}; add more digits`)
   }
   if (records.some(([, { granted }]) => granted)) {
-    return conflict(`an allocation paid for ${id}; only its authority can add to that`)
+    return conflict(`job ${id} was paid from an allocation, which only its authority can increase`)
   }
   const refundable = records.reduce((sum, [, record]) => sum + unrefunded(record), 0n)
   const amount = requested ?? refundable
@@ -67,13 +67,13 @@ export function refund(turn: Turn, request: Request<'refund'>): Answered {
   return done(amount, `refunded ${formatCredits(amount)} for job ${id} of ${user}; ${effect}`)
 }
 
-/** [ALLOW-9] A top-up counts for the period that contains its month. */
+/** [ALLOW-9] A top-up applies to the period that contains its month. */
 export function topup(turn: Turn, { payer: kind, name, amount }: Request<'topup'>): Answered {
   const { view, self, now } = turn
   const isProject = kind === 'project'
   const payer = payerOf(self.people, isProject ? { user: '', project: name } : { user: name })
   if (payer?.isProject !== isProject) {
-    return notFound(`the ${kind} ${name} has no allowance in this site's config`)
+    return notFound(`${kind} ${name} has no allowance in this site's configuration`)
   }
   if (amount <= 0n) return conflict('expected more than 0 cr')
   // Nothing below can fail.

@@ -1,5 +1,5 @@
-// Carries out an operator's requests about a lasting relation with another member: retire it, block
-// it or one of its users, and return its credit limit to the config.
+// Executes an operator's requests about the relation with another member: retire or reinstate it,
+// block it or one of its users, and reset its credit limit to the configured one.
 
 import { ok } from '../../base/outcome.ts'
 import { formatCredits } from '../../base/units.ts'
@@ -18,15 +18,17 @@ type RequestOf<V> = Extract<RelationRequest, { readonly verb: V }>
 
 const blocksMax = 10_000
 
-/** [CLOSE-2] Closes with a site, and refuses work and credit even if it connects again. */
+/**
+ * [CLOSE-2] Closes the account with a site, and refuses it work and credit even if it reconnects.
+ */
 export function retire(turn: Turn, { site, forgive }: RequestOf<'retire'>): Answered {
   const { view } = turn
   const unknown = unknownSite(turn, site)
   if (unknown) return unknown
   if (reach(turn, site)) {
     return conflict(
-      `${site} is connected; retire it after its node has stopped. To refuse its ` +
-        `jobs now: gridnode guests block ${site} --reason TEXT`,
+      `${site} is connected; retire it after its daemon has stopped. To refuse its jobs now, ` +
+        `run: gridnode guests block ${site} --reason TEXT`,
     )
   }
   const closed = close(turn, { verb: 'close', site, forgive })
@@ -34,13 +36,14 @@ export function retire(turn: Turn, { site, forgive }: RequestOf<'retire'>): Answ
   view.put('departed', site, { ...view.get('departed', site)!, kind: 'retired' })
   const { witnesses = [], authorities = [] } = view.get('ledgerPolicy', 'federation') ?? {}
   const named = [...witnesses, ...authorities].includes(site)
-    ? [`the policy names ${site}: the founder removes it with gridnode federation policy`]
+    ? [`the policy still names ${site}; the founder can remove it with gridnode federation policy`]
     : []
   return ok({
     ...closed.value,
     left: [...closed.value.left, ...named],
     detail:
-      `${site} is retired at this site; every member does this for itself; ` + closed.value.detail,
+      `${site} is retired at this site; each member must retire it separately; ` +
+      closed.value.detail,
   })
 }
 
@@ -49,52 +52,56 @@ export function reinstate(turn: Turn, { site }: RequestOf<'reinstate'>): Answere
   turn.view.remove('departed', site)
   noteSource(turn, site, 'config')
   grantCredit(turn, site)
-  return answered(`${site} is no longer retired, and gets the credit limit of the config`)
+  return answered(`${site} is no longer retired and receives the configured credit limit`)
 }
 
-/** [BLOCK-1] Also ends the tasks that are here. */
-export function block(turn: Turn, { verb: _, ...asked }: RequestOf<'block'>): Answered {
+/** [BLOCK-1] Also cancels the blocked tasks that are already at this site. */
+export function block(turn: Turn, { verb: _, ...target }: RequestOf<'block'>): Answered {
   const { view, now } = turn
-  const unknown = unknownSite(turn, asked.site)
+  const unknown = unknownSite(turn, target.site)
   if (unknown) return unknown
-  const key = blockKey(asked)
+  const key = blockKey(target)
   const known = view.get('blocked', key)
   if (!known && [...view.entries('blocked')].length >= blocksMax) {
-    return conflict(`there are ${blocksMax} blocks; remove one with gridnode guests unblock`)
+    return conflict(
+      `the limit of ${blocksMax} blocks is reached; remove one with gridnode guests unblock`,
+    )
   }
-  view.put('blocked', key, { ...asked, sinceEpochMs: known?.sinceEpochMs ?? now })
+  view.put('blocked', key, { ...target, sinceEpochMs: known?.sinceEpochMs ?? now })
   let tasks = 0
   for (const [id] of Array.from(view.entries('hostTranches'))) {
     const tranche = view.get('hostTranches', id)
-    if (tranche?.home !== asked.site) continue
+    if (tranche?.home !== target.site) continue
     const user = view.get('hostJobs', tranche.contract)?.document.user
     const why = whyBlocked(turn, tranche.home, user)
     if (why !== undefined) tasks += endGuest(turn, tranche, why)
   }
-  return answered(`${key} is blocked; tasks being ended: ${tasks}`)
+  return answered(`${key} is blocked; tasks being cancelled: ${tasks}`)
 }
 
-export function unblock({ view }: Turn, asked: RequestOf<'unblock'>): Answered {
-  const key = blockKey(asked)
+export function unblock({ view }: Turn, target: RequestOf<'unblock'>): Answered {
+  const key = blockKey(target)
   if (!view.get('blocked', key)) {
     return notFound(`${key} is not blocked; see gridnode guests blocked`)
   }
   view.remove('blocked', key)
-  const still = view.get('blocked', asked.site) ? `, but all of ${asked.site} still is` : ''
+  const still = view.get('blocked', target.site)
+    ? `, but the entire site ${target.site} still is`
+    : ''
   return answered(`${key} is no longer blocked${still}`)
 }
 
 export function creditByConfig(turn: Turn, { site }: RequestOf<'credit_default'>): Answered {
   const unknown = unknownSite(turn, site)
   if (unknown) return unknown
-  if (isRetired(turn.view, site)) return conflict(`${site} is retired, and gets no credit`)
+  if (isRetired(turn.view, site)) return conflict(`${site} is retired and cannot receive credit`)
   if (isFrozen(turn.view, site)) {
-    return conflict(`there is proof that ${site} lied; only an amount lifts the freeze`)
+    return conflict(`there is proof that ${site} misbehaved; specify an amount to lift the freeze`)
   }
   noteSource(turn, site, 'config')
   const later = grantCredit(turn, site) ? ', as soon as it is connected' : ''
   return answered(
-    `${site} gets the credit limit of the config, ` +
+    `${site} receives the configured credit limit of ` +
       `${formatCredits(configuredLimit(turn, site))}${later}`,
   )
 }

@@ -1,4 +1,4 @@
-// Answers to an operator's request about the ledger: done, refused with the reason, or not found.
+// Creates the responses to an operator's ledger requests: success, conflict or not found.
 
 import type { Sid, SiteName } from '../../base/ids.ts'
 import { ok, refuse, type Outcome } from '../../base/outcome.ts'
@@ -20,7 +20,7 @@ export function notFound(detail: string): Answered {
   return refuse({ code: 'not_found', detail })
 }
 
-/** The answer that follows from the ledger's own, or from the reason why nothing can be issued. */
+/** Converts the result of issuing a statement to a response for the operator. */
 export function answerFromLedger(
   issued: Outcome<{ readonly sid: Sid }, LedgerRefusal | NotReady>,
   to: SiteName,
@@ -30,12 +30,14 @@ export function answerFromLedger(
   const { refusal } = issued
   switch (refusal.reason) {
     case 'not_heard':
-      return conflict(`${to} was not heard since this node started; say it when it is connected`)
+      return conflict(
+        `no contact with ${to} since the daemon started; try again when it is connected`,
+      )
     case 'quarantine':
-      return conflict('this site is in quarantine: gridnode ledger recover')
+      return conflict('this site is in quarantine; run gridnode ledger recover')
     case 'wrong_epoch':
-      return conflict(`the ledger of this site or of ${to} begins anew; try later`)
+      return conflict(`this site or ${to} is starting a new ledger epoch; try again later`)
     default:
-      return conflict(`the ledger does not allow it: ${describeLedgerRefusal(refusal)}`)
+      return conflict(`rejected by the ledger: ${describeLedgerRefusal(refusal)}`)
   }
 }
