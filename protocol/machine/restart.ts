@@ -1,6 +1,6 @@
-// Resumes all work after a start of the process, from the stored records alone. A record whose
-// effect has no result gets the same effect again, under the same name. Each door looks the name up
-// first, so nothing is done twice. This is the only list of what can be open after a crash.
+// Resumes all work at daemon startup, from the stored records alone. An effect without a result is
+// reissued under the same name. Each effect handler looks that name up first, so nothing is done
+// twice. This is the only list of what can be unfinished after a crash.
 
 import type { SiteName } from '../base/ids.ts'
 import { rangesSize } from '../base/ranges.ts'
@@ -35,10 +35,10 @@ export function onStarted(turn: Turn, event: EventOf<'started'>): void {
   postPrices(turn)
   startPeers(turn, event)
   startDays(turn)
-  // Before anything is placed: queues and allowances say how much may be.
+  // This must precede placement, which queues and allowances limit.
   countQueues(turn)
   countSpending(turn)
-  // Bids on their way were lost in the crash. Open rounds end with the bids that are here.
+  // Bids in transit were lost in the crash. Open rounds close with the bids already received.
   for (const [, auction] of Array.from(turn.view.entries('auctions'))) {
     if (auction.closedEpochMs === 0) closeAuction(turn, auction.id)
   }
@@ -63,7 +63,7 @@ export function onStarted(turn: Turn, event: EventOf<'started'>): void {
   refreshOffer(turn)
 }
 
-/** Applies a changed config: posts new prices, grants credit, counts the queues again. */
+/** Applies a changed configuration: publishes new prices, grants credit and recounts the queues. */
 export function onConfigured(turn: Turn): void {
   postPrices(turn)
   const links = [...turn.view.entries('links')].map(([site]) => site as SiteName)
@@ -75,12 +75,14 @@ export function onConfigured(turn: Turn): void {
   refreshOffer(turn)
 }
 
-/** [DELIVER-8] Does what had to wait until an old database would have shown itself. */
+/**
+ * [DELIVER-8] Performs the work that was deferred until a stale database would have been detected.
+ */
 export function onPublicDue(turn: Turn): void {
   if (postPrices(turn)) refreshOffer(turn)
-  const silent = whyNoPublicStatements(turn)
-  if (!silent) showHeadsOwed(turn)
-  else if (silent.reason === 'not_heard') setTimer(turn, 'speak/own', publicFrom(turn))
+  const notReady = whyNoPublicStatements(turn)
+  if (!notReady) showHeadsOwed(turn)
+  else if (notReady.reason === 'not_heard') setTimer(turn, 'speak/own', publicFrom(turn))
   roundsSoon(turn)
 }
 
@@ -91,9 +93,9 @@ export function onDrainRequested(turn: Turn, event: EventOf<'drainRequested'>): 
   else if (view.get('drained', 'own')) view.remove('drained', 'own')
   refreshOffer(turn)
   const detail = drain
-    ? 'the site takes no new work; what is here goes on'
+    ? 'the site accepts no new work; current work continues'
     : turn.self.draining
-      ? 'the config still says scheduler.draining = true'
-      : 'the site takes work'
+      ? 'the configuration still sets scheduler.draining = true'
+      : 'the site accepts new work'
   answer(turn, request, { kind: 'done', detail })
 }

@@ -1,6 +1,6 @@
-// The entry of the state machine: routes each event, message and timer to its handler, then does
-// what the handlers have marked. `step` is a function: the same tables and the same event give the
-// same writes and effects on every machine.
+// The entry point of the state machine: routes each event, message and timer to its handler, then
+// processes what the handlers have marked. `step` is a pure function: the same tables and event
+// produce the same writes and effects on every machine.
 
 import { unreachable } from '../base/assert.ts'
 import type { SiteName } from '../base/ids.ts'
@@ -74,14 +74,14 @@ import { onWoken } from './timers.ts'
 export { wakeAt } from './model/turn.ts'
 
 export interface Stepped {
-  /** To be durable before the first effect. */
+  /** Must be durable before the first effect is executed. */
   readonly writes: readonly Write[]
   readonly effects: readonly Effect[]
 }
 
 /**
- * Handles one event, or several that came together: what their handlers mark is then done once.
- * They succeed or break together.
+ * Handles one event or a batch of events. The marked work is processed once per batch, and the
+ * batch succeeds or fails as a whole.
  */
 export function step(self: Self, tables: Tables, ...events: readonly [Event, ...Event[]]): Stepped {
   const view = draft<CoreTables>(tables)
@@ -110,7 +110,7 @@ export function step(self: Self, tables: Tables, ...events: readonly [Event, ...
   reportMarked(turn)
   deliver(turn)
   const effects = [...turn.effects, ...turn.trailing]
-  // [DELIVER-7] No peer counts our public statements. Only the high-water mark does.
+  // [DELIVER-7] No peer counts this site's public statements; only the high-water mark does.
   if (issuedToAll(self, view) > before) effects.unshift({ kind: 'raiseMark' })
   return { writes: view.writes(), effects }
 }
@@ -140,7 +140,7 @@ function route(turn: Turn, event: Event): void {
     case 'offerHeard':
       return keepJudged(turn, event.kept) ? roundsSoon(turn) : undefined
     case 'callHeard':
-      // [ANNOUNCE-12] Thousands may receive it. Only linked sites answer.
+      // [ANNOUNCE-12] Thousands of sites may receive the call, so only linked sites respond.
       return isUp(turn, event.from)
         ? onAnnounce(turn, event.from, { kind: 'announce', note: event.note })
         : undefined
@@ -344,7 +344,7 @@ function dispatch(turn: Turn, from: SiteName, message: Message): void {
   }
 }
 
-/** Hands a statement that was just logged to the role that it is for. */
+/** Passes a newly logged statement to the role that handles it. */
 function onStatement(turn: Turn, logged: Logged<PairStatement>): void {
   const { statement } = logged
   const { from } = statement

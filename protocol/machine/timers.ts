@@ -44,7 +44,7 @@ export function onWoken(turn: Turn): void {
     turn.view.remove('timers', name)
     const slash = name.indexOf('/')
     const kind = name.slice(0, slash)
-    // Another version of the program may have stored a kind that this version does not know.
+    // Another version may have stored a timer kind that this version does not know.
     if (isTimerKind(kind)) onTimer(turn, kind, name.slice(slash + 1))
     else count(turn, 'timer_unknown')
   }
