@@ -131,7 +131,7 @@ export function giveUpCalls(turn: Turn, site: SiteName): void {
   for (const { key, auction } of takeQueuedCalls(turn, site)) {
     const detail = 'connection failed'
     setEntry(turn, key, site, { kind: 'unfit', reason: 'unreachable', detail })
-    closeIfAnswered(turn, key, auction.id)
+    closeIfComplete(turn, key, auction.id)
   }
 }
 
@@ -191,10 +191,10 @@ export function onAnswer(turn: Turn, from: SiteName, message: MessageOf<'answer'
     if (!entry) return count(turn, 'answer_without_tariff')
     setEntry(turn, key, from, entry)
   }
-  closeIfAnswered(turn, key, auction.id)
+  closeIfComplete(turn, key, auction.id)
 }
 
-function closeIfAnswered(turn: Turn, key: string, id: string): void {
+function closeIfComplete(turn: Turn, key: string, id: string): void {
   const now = turn.view.get('auctions', key)
   // The recipients of a gossiped call are unknown, so such a round runs for the full window.
   const answered =

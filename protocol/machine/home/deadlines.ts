@@ -255,8 +255,8 @@ function requeueRecalled(turn: Turn, job: Job): number {
   for (const { tranche, tasks } of tranchesWith(turn, job, recalled.tasks, ['queued'])) {
     const open = subtractRanges(tasks, again)
     // Until the host responds, it may have started these tasks.
-    const hasAnswered = (turn.view.get('trancheOrders', tranche.id)?.open.length ?? 0) === 0
-    const held = turn.now >= until && hasAnswered ? open : heldIn(turn, tranche, open)
+    const isAcknowledged = (turn.view.get('trancheOrders', tranche.id)?.open.length ?? 0) === 0
+    const held = turn.now >= until && isAcknowledged ? open : heldIn(turn, tranche, open)
     const isFull = rangesSize(held) > 0 && roomFor(turn, [{ tranche }]) !== undefined
     if (rangesSize(held) > 0 && !isFull) {
       order(turn, tranche, { verb: 'requeue', tasks: held })

@@ -44,7 +44,7 @@ function exposedUnder(turn: Turn, sid: Sid): string | undefined {
   for (const [, hold] of turn.view.entries('ledgerHolds')) {
     if (hold.contract !== sid || hold.state !== 'held') continue
     amount += hold.amount
-    if (mayBeAnswered(turn, contract, hold)) unaccepted += open(turn, contract, hold)
+    if (isResponseDue(turn, contract, hold)) unaccepted += open(turn, contract, hold)
   }
   const { exposure_permille: permille } = contract.terms
   if (unaccepted * 1_000n <= amount * BigInt(permille)) return undefined
@@ -64,15 +64,15 @@ function open(
   { claims, claimed, claimedFinal, claimedEpochMs, asks, accepted }: HoldRecord,
 ): bigint {
   if (claimedFinal === 1) return asks - accepted
-  const isAnswerDue = now >= claimedEpochMs + terms.interim_s * 1000
-  const due = isAnswerDue ? claimed : (claims.at(-2)?.amount ?? accepted)
+  const isDue = now >= claimedEpochMs + terms.interim_s * 1000
+  const due = isDue ? claimed : (claims.at(-2)?.amount ?? accepted)
   return due > accepted ? due - accepted : 0n
 }
 
 /**
  * A response to a final claim is due only once the home has the results or its time has expired.
  */
-function mayBeAnswered(turn: Turn, { terms }: ContractRecord, hold: HoldRecord): boolean {
+function isResponseDue(turn: Turn, { terms }: ContractRecord, hold: HoldRecord): boolean {
   if (hold.claimedFinal === 0) return true
   const tranche = turn.view.get('hostTranches', trancheIdOf(hold.sid))
   if (!tranche || resultsTaken(turn, tranche)) return true
