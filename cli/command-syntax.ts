@@ -5,7 +5,7 @@ import type { OptionTable } from './base/arguments.ts'
 import { commandAliases, sharedOptions, type Command, type CommandTable } from './base/command.ts'
 import { helpPages, tablePages } from './help-pages.ts'
 
-export interface CommandWords {
+export interface CommandSyntax {
   readonly name: string
   readonly summary: string
   readonly options: OptionTable
@@ -21,7 +21,7 @@ export interface CommandWords {
   readonly command?: Command
 }
 
-export async function commandSyntax(commands: CommandTable): Promise<readonly CommandWords[]> {
+export async function commandSyntax(commands: CommandTable): Promise<readonly CommandSyntax[]> {
   const { demoOptions } = await import('./demo.ts')
   const rows = await Promise.all(
     Object.entries(commands).map(async ([name, entry]) => {

@@ -327,6 +327,6 @@ export const commandTable: CommandTable = {
     role: 'auditor',
     summary: 'list the actions of administrators',
     formerName: 'acts',
-    load: async () => (await import('./commands/admin-log.ts')).acts,
+    load: async () => (await import('./commands/admin-log.ts')).adminLog,
   },
 }

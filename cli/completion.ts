@@ -5,7 +5,7 @@
 import type { OptionSpec } from './base/arguments.ts'
 import type { Command, Context } from './base/command.ts'
 import { exitCodes, usageFailure } from './base/failure.ts'
-import { commandSyntax, type CommandWords } from './command-syntax.ts'
+import { commandSyntax, type CommandSyntax } from './command-syntax.ts'
 
 export const completion: Command = {
   usage: ['bash | zsh | fish'],
@@ -27,7 +27,7 @@ export const completion: Command = {
 
 const listJobIds = 'timeout 1 gridnode complete 2>/dev/null'
 
-const shells: Readonly<Record<string, (rows: readonly CommandWords[]) => string>> = {
+const shells: Readonly<Record<string, (rows: readonly CommandSyntax[]) => string>> = {
   bash,
   zsh,
   fish,
@@ -47,7 +47,7 @@ function forms([name, { short, shownAs }]: readonly [string, OptionSpec]): reado
 }
 
 /** Returns each `GROUP SUBCOMMAND` pair with the command that it runs. */
-function groupedNames(rows: readonly CommandWords[]): readonly (readonly [string, string])[] {
+function groupedNames(rows: readonly CommandSyntax[]): readonly (readonly [string, string])[] {
   return rows.flatMap(({ name, subcommands }) =>
     subcommands.map(([word, command]) => [`${name} ${word}`, command] as const),
   )
@@ -57,7 +57,7 @@ function quoted(text: string): string {
   return `'${text.replaceAll("'", "'\\''")}'`
 }
 
-function bash(rows: readonly CommandWords[]): string {
+function bash(rows: readonly CommandSyntax[]): string {
   const names = rows.map(({ name }) => name).join(' ')
   const cases = rows.map(({ name, aliases, options, words, takesJobs }) => {
     const all = Object.entries(options)
@@ -100,7 +100,7 @@ complete -o default -F _gridnode gridnode
 `
 }
 
-function zsh(rows: readonly CommandWords[]): string {
+function zsh(rows: readonly CommandSyntax[]): string {
   const cases = rows.map(({ name, aliases, options, words, takesJobs }) => {
     const specs = Object.entries(options).flatMap((one) =>
       forms(one).map((form) => {
@@ -153,7 +153,7 @@ if [[ $funcstack[1] == _gridnode ]]; then _gridnode "$@"; else compdef _gridnode
 `
 }
 
-function fish(rows: readonly CommandWords[]): string {
+function fish(rows: readonly CommandSyntax[]): string {
   const text = (value: string): string =>
     `'${value.replaceAll('\\', '\\\\').replaceAll("'", "\\'")}'`
   const lines = rows.flatMap(({ name, summary, options, words, takesJobs }) => [

@@ -16,7 +16,7 @@ import {
   type HelpRow,
 } from './base/command.ts'
 import { exitCodes, usageFailure } from './base/failure.ts'
-import { commandSyntax, type CommandWords } from './command-syntax.ts'
+import { commandSyntax, type CommandSyntax } from './command-syntax.ts'
 import { helpPages, tablePages } from './help-pages.ts'
 
 export const man: Command = {
@@ -87,7 +87,7 @@ function section(heading: string, rows: readonly HelpRow[]): string {
   return rows.length === 0 ? '' : `.SH ${heading.toUpperCase()}\n${items(rows)}`
 }
 
-function mainPage(commands: CommandTable, rows: readonly CommandWords[]): string {
+function mainPage(commands: CommandTable, rows: readonly CommandSyntax[]): string {
   const lists = roles.map((role) =>
     section(
       `commands for ${role}s`,
@@ -113,7 +113,7 @@ function mainPage(commands: CommandTable, rows: readonly CommandWords[]): string
 
 function commandPage(
   commands: CommandTable,
-  { name, summary, options }: CommandWords,
+  { name, summary, options }: CommandSyntax,
   command: Command,
 ): string {
   const optionLists = optionSections(options).map(([heading, table]) =>

@@ -12,12 +12,12 @@ import type { CurrentConfig } from './config/current-config.ts'
 import { queuesIn } from './config/prices.ts'
 import { resultBytesMax } from './config/settings.ts'
 import { openProjectSlices } from './home/project-slices.ts'
-import { isProjectQuestion } from './home/slice-request.ts'
+import { isProjectRequest } from './home/slice-request.ts'
 import { openBidder } from './host/bidder.ts'
 import { withGuestCores } from './host/guest-cores.ts'
-import { spoolRoom } from './host/spool-space.ts'
+import { openSpoolSpace } from './host/spool-space.ts'
 import { withJobAccounts } from './host/sudo-workspace.ts'
-import { openTaskDoor } from './host/task-access.ts'
+import { openTaskAccess } from './host/task-access.ts'
 import { watchScheduler, type Watch } from './host/watch-scheduler.ts'
 import { cosignaturesOf } from './ledger/cosignatures.ts'
 import { openLiveLog, type LiveLog } from './ledger/live-log.ts'
@@ -29,7 +29,7 @@ import { get, viewOf } from './loop/tables.ts'
 import { openWatchers, type Watchers } from './loop/watchers.ts'
 import { openTally, type Tally } from './monitoring/tally.ts'
 import type { Network } from './net/interface.ts'
-import { driverFor, unusable } from './open-driver.ts'
+import { driverFor, checkConfigUsable } from './open-driver.ts'
 import { openNetwork } from './open-network.ts'
 import type { Storage, StorageParts } from './open-storage.ts'
 import { perform, type PerformParts } from './perform.ts'
@@ -116,10 +116,10 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
   const liveLog = await openLog(parts)
   const log = openPeerLog(liveLog)
   const serving = openServing({ loop, store: chunks, workspace, log, onServed })
-  const tasks = opened.add(openTaskDoor({ loop, workspace, driver }), (one) => one.stop())
+  const tasks = opened.add(openTaskAccess({ loop, workspace, driver }), (one) => one.stop())
   serving.register({ matches: tasks.isAsked, handle: tasks.answer })
   // These services need the network. Until they have registered, peers get an empty response.
-  for (const matches of [isJobRequest, isProjectQuestion]) {
+  for (const matches of [isJobRequest, isProjectRequest]) {
     serving.register({ matches, handle: async () => '' })
   }
   const network = await openNetwork(parts, { loop, serving, watchers })
@@ -128,7 +128,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
     openProjectSlices({ self: () => current.self, loop, watchers, network, logger }),
     (one) => one.stop(),
   )
-  serving.register({ matches: isProjectQuestion, handle: slices.answer })
+  serving.register({ matches: isProjectRequest, handle: slices.answer })
   const shared = { site, loop, network, store: chunks, logger }
   const lanes = (width: number): Lanes => opened.add(openLanes(width, logger), (one) => one.stop())
   const bidder = opened.add(openBidder({ loop, logger }, config.market.bidder), (one) => one.stop())
@@ -204,7 +204,7 @@ async function startDriver(
   const error = driver.isolation?.sandboxFault
   if (error !== undefined) logger.warn('tasks run without a sandbox', { error })
   driver.lookAt?.(queuesIn(config.prices))
-  const why = unusable(config, driver)
+  const why = checkConfigUsable(config, driver)
   if (why !== undefined) throw new Problem('config', why)
   return driver
 }
@@ -284,7 +284,7 @@ function openWatch(
   loop: Loop,
 ): Watch {
   const { scheduler } = config
-  const space = spoolRoom({ directory, bytesMax: config.staging.spoolBytesMax, chunks })
+  const space = openSpoolSpace({ directory, bytesMax: config.staging.spoolBytesMax, chunks })
   return watchScheduler({
     driver,
     loop,

@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path'
 import { unreachable } from '../protocol/base/assert.ts'
 import type { Config } from './config/config.ts'
 import type { SlurmConfig } from './config/scheduler.ts'
-import { whyNotRun } from './host/bidder.ts'
+import { checkProgram } from './host/bidder.ts'
 import type { Driver } from './scheduler/driver.ts'
 import { EmbeddedDriver } from './scheduler/embedded/driver.ts'
 import { gridEngineDriver } from './scheduler/grid-engine/driver.ts'
@@ -77,14 +77,14 @@ function slurmFor(scheduler: SlurmConfig, stateDirectory: string): Driver {
 }
 
 /** Returns why an otherwise valid configuration cannot be used with this machine and scheduler. */
-export function unusable(config: Config, driver: Driver): string | undefined {
+export function checkConfigUsable(config: Config, driver: Driver): string | undefined {
   const {
     market: { bidder },
     notify: { run, mail },
   } = config
   const programs = { 'market.bidder': bidder, 'notify.run': run, 'notify.mail': mail }
   for (const [key, program] of Object.entries(programs)) {
-    const why = whyNotRun(program, key)
+    const why = checkProgram(program, key)
     if (why !== undefined) return why
   }
   if (config.accounts.map.length === 0 || driver.abilities.accounts) return undefined

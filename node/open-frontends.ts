@@ -19,14 +19,14 @@ import { sendTestMail } from './notify/deliver.ts'
 import { lastLines } from './notify/last-lines.ts'
 import { openNotices } from './notify/notifier.ts'
 import type { Core, CoreParts } from './open-core.ts'
-import { unusable } from './open-driver.ts'
+import { checkConfigUsable } from './open-driver.ts'
 import { isJobRequest } from './serving.ts'
 import { clock } from './system/clock.ts'
 import type { Logger } from './system/logger.ts'
 import { openPhase, type Opened, type Phase } from './system/opened.ts'
 import { version } from './system/version.ts'
 import { openLogins } from './users/logins.ts'
-import { openUsersUpkeep } from './users/maintenance.ts'
+import { openUserMaintenance } from './users/maintenance.ts'
 import { openUsers } from './users/users.ts'
 import { historyName, historySamples, openHistory } from './views/site/history.ts'
 import { openTrade } from './views/site/trade.ts'
@@ -83,9 +83,9 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
     network,
     config: () => current.config,
     restartKeys: () => current.restartKeys,
-    configRefusal: (next) => unusable(next, driver),
+    configRefusal: (next) => checkConfigUsable(next, driver),
   })
-  const upkeep = opened.add(openUsersUpkeep({ people: users, chunks, directory, logger }), (one) =>
+  const upkeep = opened.add(openUserMaintenance({ people: users, chunks, directory, logger }), (one) =>
     one.stop(),
   )
   const notices = opened.add(
@@ -129,7 +129,7 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
       self,
       loop,
       logger,
-      refusal: (next) => unusable(next, driver),
+      refusal: (next) => checkConfigUsable(next, driver),
       taken: (...reloaded) => current.update(...reloaded),
     },
     parts.configText,

@@ -6,8 +6,8 @@ import { unreachable } from '../protocol/base/assert.ts'
 import { rangesValues } from '../protocol/base/ranges.ts'
 import type { Effect } from '../protocol/machine/model/effects.ts'
 import { encodeMessage } from '../protocol/machine/model/messages.ts'
-import { releaseInputs, takeResult, type HomeParts } from './home/home-work.ts'
-import { layInputs } from './home/inherit-inputs.ts'
+import { releaseInputs, fetchResult, type HomeParts } from './home/home-work.ts'
+import { mergeInputs } from './home/inherit-inputs.ts'
 import type { Bidder } from './host/bidder.ts'
 import { collectTask } from './host/collect-task.ts'
 import {
@@ -207,11 +207,11 @@ export function perform(parts: PerformParts, effect: Effect): void {
       // transfer from the first host still hangs.
       return staging.run(
         `take ${effect.job}/${effect.task} ${effect.tranche}`,
-        (signal) => takeResult(home, effect, signal),
+        (signal) => fetchResult(home, effect, signal),
         effect.host,
       )
     case 'layInputs':
-      return staging.run(`inputs ${effect.job}`, (signal) => layInputs(home, effect, signal))
+      return staging.run(`inputs ${effect.job}`, (signal) => mergeInputs(home, effect, signal))
     case 'releaseInputs': {
       const { job } = effect
       return clearing.run(`inputs ${job}`, () => releaseInputs(home, job))

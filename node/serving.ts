@@ -34,10 +34,10 @@ export interface ServingParts {
 }
 
 /** Prefix of a job request. Requests without a prefix are JSON. */
-export const askMark = 'gridnode/ask\n'
+export const jobRequestPrefix = 'gridnode/ask\n'
 
 export function isJobRequest(text: string): boolean {
-  return text.startsWith(askMark)
+  return text.startsWith(jobRequestPrefix)
 }
 
 /**

@@ -14,7 +14,7 @@ import { openFrontends } from './open-frontends.ts'
 import { openStorage } from './open-storage.ts'
 import { stderrLogger, type Logger } from './system/logger.ts'
 import { openPhase, type Phase } from './system/opened.ts'
-import { sitesToAsk } from './views/site/site-view.ts'
+import { sitesPendingRecovery } from './views/site/site-view.ts'
 
 export interface StartOptions extends CoreOptions {
   readonly directory: string
@@ -55,7 +55,7 @@ export async function start(options: StartOptions): Promise<RunningNode> {
       scheduler: config.scheduler.kind,
       socket: socketPath,
     })
-    const lacking = sitesToAsk(storage.tables, self.site)
+    const lacking = sitesPendingRecovery(storage.tables, self.site)
     if (lacking.length > 0) {
       logger.warn(
         'requesting missing ledger entries from other sites; no new work starts with a site ' +

@@ -2,7 +2,7 @@
 
 import { defaultTerms, type InvoiceTerms } from '../../protocol/rules/jobs/users/billing-rules.ts'
 import type { Context } from '../base/command.ts'
-import type { Books } from './open-ledgers.ts'
+import type { LedgerSources } from './open-ledgers.ts'
 
 export const billingOption = {
   kind: 'flag',
@@ -10,7 +10,7 @@ export const billingOption = {
 } as const
 
 /** Exports are read without a daemon, unless the user requests its settings. */
-export async function invoiceTerms(context: Context, { origin }: Books): Promise<InvoiceTerms> {
+export async function invoiceTerms(context: Context, { origin }: LedgerSources): Promise<InvoiceTerms> {
   return origin === 'node' || context.args.flag('billing')
     ? context.client().get<InvoiceTerms>('/v1/billing')
     : defaultTerms

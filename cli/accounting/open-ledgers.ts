@@ -26,7 +26,7 @@ import { bar, liveLine } from '../base/progress.ts'
 import { findLogs } from '../verify/log-files.ts'
 import { verifyLogs } from '../verify/verify.ts'
 
-export interface Book {
+export interface LedgerSource {
   /** The site that owns the ledger. */
   readonly site: SiteName
   /** Display name: a directory, or the daemon. */
@@ -35,14 +35,14 @@ export interface Book {
   statements(signal: AbortSignal): AsyncIterable<LoggedStatement>
 }
 
-export interface Books {
+export interface LedgerSources {
   /** One ledger per site, sorted by site name. */
-  readonly books: readonly Book[]
+  readonly books: readonly LedgerSource[]
   readonly origin: 'exports' | 'node'
 }
 
 /** Opens the exports in the given directories or, if there are none, the local daemon's ledger. */
-export async function openBooks(context: Context, directories: readonly string[]): Promise<Books> {
+export async function openLedgers(context: Context, directories: readonly string[]): Promise<LedgerSources> {
   return directories.length > 0
     ? { books: await exportedLedgers(context, directories), origin: 'exports' }
     : { books: [await liveLedger(context)], origin: 'node' }
@@ -68,9 +68,9 @@ export async function interruptible<T>(
 }
 
 /** Replays an entire ledger and returns the resulting history. */
-export async function walkBook(
+export async function walkLedger(
   context: Context,
-  ledger: Book,
+  ledger: LedgerSource,
   onEvent: (event: HistoryEvent, history: History) => void,
 ): Promise<{ readonly history: History; readonly members: ReadonlySet<SiteName> }> {
   const { terminal } = context
@@ -97,7 +97,7 @@ export async function walkBook(
   }
 }
 
-async function exportedLedgers(context: Context, directories: readonly string[]): Promise<Book[]> {
+async function exportedLedgers(context: Context, directories: readonly string[]): Promise<LedgerSource[]> {
   const { terminal } = context
   const inputs = await findLogs(directories.map((arg) => resolve(terminal.cwd, arg)))
   const line = liveLine(terminal.err, () => terminal.nowEpochMs())
@@ -138,7 +138,7 @@ function unverified(report: VerifyReport, directories: readonly string[]): Comma
   )
 }
 
-function exportedLedger(log: LogReport, files: LogFiles): Book {
+function exportedLedger(log: LogReport, files: LogFiles): LedgerSource {
   return {
     site: log.site,
     name: log.path,
@@ -167,7 +167,7 @@ function exportedLedger(log: LogReport, files: LogFiles): Book {
   }
 }
 
-async function liveLedger(context: Context): Promise<Book> {
+async function liveLedger(context: Context): Promise<LedgerSource> {
   const client = context.client()
   const { site: name, entries } = await client.get<LedgerSummary>('/v1/ledger')
   const site = parseSiteName(name)
@@ -192,10 +192,10 @@ function logged(index: number, note: string): LoggedStatement {
 }
 
 /** Selects the ledger to report from: that of the site given by --as, or the only candidate. */
-export function chooseBook(
-  { books: ledgers, origin }: Books,
+export function selectLedger(
+  { books: ledgers, origin }: LedgerSources,
   { as, other }: { readonly as: string | undefined; readonly other: SiteName | undefined },
-): Book {
+): LedgerSource {
   const names = ledgers.map(({ site }) => site).join(', ')
   if (as !== undefined) {
     const chosen = ledgers.find(({ site }) => site === as)
@@ -230,7 +230,7 @@ export function siteArgument(arg: string | undefined): SiteName {
 }
 
 /** Throws a failure unless the ledger records the site as a member of the federation. */
-export function expectMember(site: SiteName, members: ReadonlySet<SiteName>, ledger: Book): void {
+export function requireMember(site: SiteName, members: ReadonlySet<SiteName>, ledger: LedgerSource): void {
   if (members.has(site)) return
   throw failure(
     'not_found',

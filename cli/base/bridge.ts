@@ -52,7 +52,7 @@ export async function openBridge(
 function isOwnAccount(port: number, ours: number): boolean {
   // The table is read in chunks, so a line can be missed if connections close between two reads.
   for (let left = attemptsMax; left > 0; left--) {
-    const account = accountBehind(readFileSync('/proc/net/tcp', 'utf8'), port, ours)
+    const account = peerUid(readFileSync('/proc/net/tcp', 'utf8'), port, ours)
     if (account !== undefined) return account === process.getuid?.()
   }
   return false
@@ -62,7 +62,7 @@ function isOwnAccount(port: number, ours: number): boolean {
  * Returns the uid that owns the `port` end of a connection to `ours`, or undefined if there is
  * none.
  */
-export function accountBehind(table: string, port: number, ours: number): number | undefined {
+export function peerUid(table: string, port: number, ours: number): number | undefined {
   const end = (number: number): string =>
     `0100007F:${number.toString(16).toUpperCase().padStart(4, '0')}`
   for (const line of table.split('\n')) {

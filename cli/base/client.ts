@@ -10,7 +10,7 @@ import type { Agent, IncomingMessage } from 'node:http'
 import { join } from 'node:path'
 import type { ApiError } from '../../node/http/api/jobs.ts'
 import { shellWord } from '../../protocol/base/shell-word.ts'
-import { whyNoSocket } from './denied.ts'
+import { explainSocketDenial } from './denied.ts'
 import { CommandFailure, exitCodes, failure } from './failure.ts'
 import { identification, type SignRequest } from './identify.ts'
 
@@ -244,7 +244,7 @@ function translateError(cause: unknown, directory: string, socket: string): unkn
   }
   if (code === 'EACCES' || code === 'EPERM') {
     return unreachable(
-      `cannot connect to the daemon of ${directory}: ${whyNoSocket(join(directory, socket))}`,
+      `cannot connect to the daemon of ${directory}: ${explainSocketDenial(join(directory, socket))}`,
     )
   }
   return code === 'ECONNRESET' || code === 'EPIPE' ? connectionLost() : cause

@@ -6,7 +6,7 @@ import { dirname, resolve } from 'node:path'
 import { shellWord } from '../../protocol/base/shell-word.ts'
 
 /** Explains why the user cannot connect to a socket. */
-export function whyNoSocket(socket: string): string {
+export function explainSocketDenial(socket: string): string {
   const blocked = blockedDirectory(socket)
   if (blocked !== undefined) {
     const { mode, gid } = statSync(blocked)
@@ -36,7 +36,7 @@ export function whyNoSocket(socket: string): string {
 }
 
 /** Explains why the user cannot read a file or directory that should be world-readable. */
-export function whyUnreadable(path: string): string {
+export function explainReadDenial(path: string): string {
   const blocked = blockedDirectory(path) ?? path
   return (
     `cannot read ${path}: permission denied. The administrator can fix this with: chmod go+rX ` +

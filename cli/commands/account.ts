@@ -12,10 +12,10 @@ import { readKeyFile } from '../base/key-file.ts'
 import { day, jsonText, plural, printable, table } from '../base/output.ts'
 import { signWithSsh } from '../base/sign-ssh.ts'
 import { freshNonce, openUser } from '../base/user-key.ts'
-import { askAccount } from '../jobs/account-query.ts'
+import { requestAccount } from '../jobs/account-query.ts'
 import { allowanceTable } from '../jobs/allowance-table.ts'
 import { allowanceText } from '../jobs/allowance-text.ts'
-import { valueOf } from '../jobs/job-home.ts'
+import { requestValue } from '../jobs/job-home.ts'
 
 export const account: Command = {
   usage: [
@@ -56,7 +56,7 @@ async function runAccount(context: Context): Promise<number> {
   if (action === 'claim' && what === undefined) return claim(context, site, ssh)
   if (action !== undefined && action !== 'keys') throw invalidUsage()
   const keys = what === undefined ? undefined : changeOf(context, what, value)
-  const response = await askAccount(context, site, keys && { keys })
+  const response = await requestAccount(context, site, keys && { keys })
   return show(context, response, action === 'keys')
 }
 
@@ -97,7 +97,7 @@ async function claim(context: Context, site: string, ssh: string | undefined): P
   )
   const signature = signWithSsh(person, resolve(terminal.cwd, ssh))
   const params = { claim: { person, signature } }
-  const response = await valueOf<AccountResponse>(context, {
+  const response = await requestValue<AccountResponse>(context, {
     site,
     verb: 'claim',
     job: '',

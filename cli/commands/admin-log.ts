@@ -5,7 +5,7 @@ import type { Command, Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
 import { instant, jsonText, printable, table } from '../base/output.ts'
 
-export const acts: Command = {
+export const adminLog: Command = {
   usage: ['[options]'],
   about:
     'Lists administrative actions, newest first: ledger statements, drains, reloads, ' +

@@ -10,9 +10,9 @@ import { readJobOption, type JobOptions } from '../../protocol/scripts/options/j
 import { slurmAliases } from '../../protocol/scripts/options/native-options.ts'
 import type { Command, Context } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
-import { filterOptions, runVerb, verbOptions } from '../jobs/control-command.ts'
+import { filterOptions, runControl, controlOptions } from '../jobs/control-command.ts'
 import { homeOf } from '../jobs/job-home.ts'
-import { timeToCome } from '../submit/constraints.ts'
+import { futureTime } from '../submit/constraints.ts'
 import { mailNotes, printNotes } from '../submit/preflight.ts'
 
 export const alter: Command = {
@@ -93,7 +93,7 @@ export const alter: Command = {
     sites: { kind: 'value', value: 'SITE,...', help: 'allowed sites; empty: any site' },
     'to-queue': { kind: 'value', value: 'NAME', help: 'move to another queue at the home site' },
     ...filterOptions,
-    ...verbOptions,
+    ...controlOptions,
   },
   examples: [
     ['gridnode alter 3f2a --walltime 4h --budget 20', 'change the walltime and the budget'],
@@ -106,7 +106,7 @@ export const alter: Command = {
     if (change.notify_to !== undefined && !words.some((word) => word.includes('@'))) {
       await printNotes(context, await mailNotes(context, change.notify_to))
     }
-    return runVerb(context, 'alter', words, { change })
+    return runControl(context, 'alter', words, { change })
   },
 }
 
@@ -162,7 +162,7 @@ function constraintsIn({ args, terminal }: Context): JobChange {
     if (text === undefined || text === 'none') return text === undefined ? undefined : 0
     const read = readSlurmBegin(text)
     if (!read.ok) throw usageFailure(`--${option}: ${read.refusal.detail}`)
-    return timeToCome(option, read.value.begin!, terminal.nowEpochMs())
+    return futureTime(option, read.value.begin!, terminal.nowEpochMs())
   }
   const [deadline, startBy] = [timed('deadline'), timed('start-by')]
   const read = (name: 'late' | 'at-most' | 'sites-max' | 'notify' | 'notify-to'): JobOptions => {

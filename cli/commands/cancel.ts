@@ -7,8 +7,8 @@ import type { Command, Context } from '../base/command.ts'
 import { CommandFailure, exitCodes } from '../base/failure.ts'
 import { jsonText, printable } from '../base/output.ts'
 import { freshNonce, openUser } from '../base/user-key.ts'
-import { filterOptions, jobsMeant, verbOptions } from '../jobs/control-command.ts'
-import { askVerb, homeOf } from '../jobs/job-home.ts'
+import { filterOptions, selectJobs, controlOptions } from '../jobs/control-command.ts'
+import { requestControl, homeOf } from '../jobs/job-home.ts'
 import { jobName } from '../jobs/job-name.ts'
 import { paintState, tasksText } from '../jobs/job-text.ts'
 
@@ -18,7 +18,7 @@ export const cancel: Command = {
     'Cancels jobs. Pending tasks are not started, running tasks are terminated, and existing ' +
     'results are retained. Only the owner of a job or an operator can cancel it. Cancelling a ' +
     'finished job has no effect.',
-  options: { ...filterOptions, operator: verbOptions['operator']! },
+  options: { ...filterOptions, operator: controlOptions['operator']! },
   examples: [
     ['gridnode cancel 3f2a', 'cancel a job'],
     ['gridnode cancel 3f2a[3-5]', 'cancel some tasks of an array'],
@@ -31,7 +31,7 @@ const endedStates: readonly string[] = ['done', 'failed', 'cancelled', 'expired'
 
 async function runCancel(context: Context): Promise<number> {
   const { args, terminal, json, style } = context
-  const names = await jobsMeant(context, args.words)
+  const names = await selectJobs(context, args.words)
   for (const jobArg of names) jobName(jobArg)
   if (names.length === 0) {
     await terminal.out.write(json ? jsonText([]) : 'no matching unfinished jobs\n')
@@ -78,7 +78,7 @@ async function cancelOne(context: Context, jobArg: string): Promise<JobDetail> {
   } = home
   if (home.site !== '' || tasks !== undefined || isOperator) {
     const params = { nonce: freshNonce(), isOperator, ...(tasks !== undefined && { tasks }) }
-    return (await askVerb(context, home, { verb: 'cancel', ...params })).job
+    return (await requestControl(context, home, { verb: 'cancel', ...params })).job
   }
   const request: SignedRequest = { verb: 'cancel', job, at: context.terminal.nowEpochMs() }
   const { note } = seal('request', unshape(request), signer)

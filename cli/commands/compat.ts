@@ -10,7 +10,7 @@ import { CommandFailure, exitCodes, failure, usageFailure } from '../base/failur
 import { inLocalTime, jsonText } from '../base/output.ts'
 import { aboutText, type Flavor } from '../compat/batch/about.ts'
 import { commandSets, ownSet } from '../compat/command-set.ts'
-import { helperName, libraryName, makeLibrary } from '../compat/drmaa/library.ts'
+import { helperName, libraryName, buildLibrary } from '../compat/drmaa/library.ts'
 import { compatNotes } from '../compat/notes.ts'
 
 const flavorNames = Object.keys(commandSets) as readonly Flavor[]
@@ -83,7 +83,7 @@ async function runCompat(context: Context): Promise<number> {
   }
   const names = wrappers.map(({ name }) => name)
   if (args.flag('drmaa')) {
-    makeLibrary(directory)
+    buildLibrary(directory)
     write(join(directory, helperName), launcherText(context.directory, `own/drmaa-${flavors[0]}`))
     names.push(libraryName, helperName)
   }

@@ -6,8 +6,8 @@ import type { OptionTable } from '../base/arguments.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
 import { freshNonce } from '../base/user-key.ts'
-import { askTask, homeOf, type JobHome } from '../jobs/job-home.ts'
-import { taskMeant } from '../jobs/select-task.ts'
+import { requestFromTask, homeOf, type JobHome } from '../jobs/job-home.ts'
+import { selectTask } from '../jobs/select-task.ts'
 
 const task: OptionTable = {
   task: { kind: 'value', short: 't', value: 'N', help: 'index of the array task' },
@@ -51,7 +51,7 @@ async function runExec(context: Context): Promise<number> {
     throw usageFailure("expected a job, '--' and a command, such as 3f2a -- ps ax")
   }
   const home = await homeOf(context, jobArg)
-  const number = taskMeant(home, context.args.value('task'))
+  const number = selectTask(home, context.args.value('task'))
   const isFed = context.args.flag('input')
   return exchangeStreams(context, home, { task: number, command: rest, terminal: 0, isFed })
 }
@@ -61,7 +61,7 @@ async function runShell(context: Context): Promise<number> {
   const [jobArg, ...more] = args.words
   if (more.length > 0) throw usageFailure(`expected one job, got ${args.words.length} arguments`)
   const home = await homeOf(context, jobArg)
-  const number = taskMeant(home, args.value('task'))
+  const number = selectTask(home, args.value('task'))
   const isTyped = terminal.keyboard?.tty === true
   terminal.keyboard?.raw(isTyped)
   try {
@@ -134,7 +134,7 @@ async function exchangeStreams(
       ...(leave && { leave }),
     }
     const args = { offset: at }
-    return askTask<ExecResponse>(context, home, { verb: 'exec', wish: { exec: request }, args })
+    return requestFromTask<ExecResponse>(context, home, { verb: 'exec', wish: { exec: request }, args })
   }
   let isInterrupted = false
   const removeStopListener = terminal.onStop(() => (isInterrupted = true))

@@ -13,8 +13,8 @@ import {
 import { interpreterOf } from '../../protocol/scripts/interpreter.ts'
 import { jobDocument, sizeOf } from '../../protocol/scripts/job-document.ts'
 import {
-  describeFault,
-  type DirectiveFault,
+  formatDirectiveError,
+  type DirectiveError,
   type IgnoredDirective,
 } from '../../protocol/scripts/options/reading.ts'
 import { siteDefaultsFile } from '../../protocol/scripts/site-defaults.ts'
@@ -26,7 +26,7 @@ import {
   checkExpressions,
   readWork,
   ScriptRefused,
-  wholeOptions,
+  mergedOptions,
   type Work,
 } from '../submit/job-script.ts'
 import { preflightIfRunning, printNotes, type Preflight } from '../submit/preflight.ts'
@@ -117,7 +117,7 @@ function explainedOf(
   context: Context,
   { directives, script, fallbackName }: Pick<Work, 'directives' | 'script' | 'fallbackName'>,
 ): Explained {
-  const options = wholeOptions(context, directives)
+  const options = mergedOptions(context, directives)
   return { directives, options, fallbackName, interpreter: interpreterOf(script, directives) }
 }
 
@@ -125,7 +125,7 @@ function jsonOf(
   file: string,
   { directives, options }: Explained,
   rows: readonly ExplainRow[],
-  refused: readonly DirectiveFault[] = [],
+  refused: readonly DirectiveError[] = [],
 ) {
   const { merged } = options
   const plain = Object.fromEntries(
@@ -146,7 +146,7 @@ function jsonOf(
   }
 }
 
-function errorJson({ reason, line, option, detail }: DirectiveFault) {
+function errorJson({ reason, line, option, detail }: DirectiveError) {
   return { reason, line, option, detail }
 }
 
@@ -216,7 +216,7 @@ function refusedText(
   const width = terminal.out.columns()
   const lines = faults
     .slice(0, 100)
-    .map((error) => wrap(describeFault(error), width - 4).join('\n    '))
+    .map((error) => wrap(formatDirectiveError(error), width - 4).join('\n    '))
   if (faults.length > lines.length) lines.push(`and ${faults.length - lines.length} more`)
   const refused = `${style.bold(file)} cannot be submitted\n  ${lines.join('\n  ')}\n`
   if (!directives || rows.length === 0) return refused

@@ -3,10 +3,10 @@
 
 import { parseSiteName } from '../../protocol/base/ids.ts'
 import { nearest } from '../../protocol/base/nearest.ts'
-import { signalNames, type JobRequest, type Verb } from '../../protocol/rules/jobs/request.ts'
+import { signalNames, type JobRequest, type JobAction } from '../../protocol/rules/jobs/request.ts'
 import type { Command } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
-import { filterOptions, runVerb, verbOptions } from '../jobs/control-command.ts'
+import { filterOptions, runControl, controlOptions } from '../jobs/control-command.ts'
 
 const jobsUsage = ['[options] JOB...', '[options] --name NAME']
 const jobNotes =
@@ -15,14 +15,14 @@ const jobNotes =
   'match only your jobs unless you specify a user. The exit code is 1 if any request was ' +
   'rejected.'
 
-function controlCommand(verb: Verb, about: string, examples: Command['examples']): Command {
+function controlCommand(verb: JobAction, about: string, examples: Command['examples']): Command {
   return {
     usage: jobsUsage,
     about,
-    options: { ...filterOptions, ...verbOptions },
+    options: { ...filterOptions, ...controlOptions },
     examples,
     notes: jobNotes,
-    run: (context) => runVerb(context, verb, context.args.words),
+    run: (context) => runControl(context, verb, context.args.words),
   }
 }
 
@@ -67,7 +67,7 @@ export const signal: Command = {
   about:
     'Sends a signal to every process of the running tasks, at most once per process. The SIG ' +
     'prefix is optional. If a site fails during delivery, the outcome is reported as unknown.',
-  options: { ...filterOptions, ...verbOptions },
+  options: { ...filterOptions, ...controlOptions },
   examples: [
     ['gridnode signal USR1 3f2a', 'signal all running tasks'],
     ['gridnode signal TERM 3f2a[7]', 'signal one task'],
@@ -75,7 +75,7 @@ export const signal: Command = {
   notes: jobNotes,
   run(context) {
     const [name = '', ...jobs] = context.args.words
-    return runVerb(context, 'signal', jobs, { signal: signalNamed(name) })
+    return runControl(context, 'signal', jobs, { signal: signalNamed(name) })
   },
 }
 
@@ -97,7 +97,7 @@ export const move: Command = {
   options: {
     to: { kind: 'list', value: 'SITE', help: 'restrict the job to this site (repeatable)' },
     ...filterOptions,
-    ...verbOptions,
+    ...controlOptions,
   },
   examples: [
     ['gridnode move 3f2a', 'move a job to any other site'],
@@ -113,6 +113,6 @@ export const move: Command = {
         if (site) return site
         throw usageFailure(`--to: expected a site name, got '${word}'`)
       })
-    return runVerb(context, 'move', context.args.words, { sites })
+    return runControl(context, 'move', context.args.words, { sites })
   },
 }

@@ -6,13 +6,13 @@ import { formatBytes } from '../../protocol/base/units.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, failure, usageFailure } from '../base/failure.ts'
 import { age, jsonText, plural, printable, table } from '../base/output.ts'
-import { askTask, homeOf, type JobHome, type JobReader, type LogWanted } from '../jobs/job-home.ts'
+import { requestFromTask, homeOf, type JobHome, type JobReader, type LogRequest } from '../jobs/job-home.ts'
 import { jobName } from '../jobs/job-name.ts'
-import { taskMeant } from '../jobs/select-task.ts'
+import { selectTask } from '../jobs/select-task.ts'
 import { printBoth } from '../jobs/task-output.ts'
 import { taskRowsOf } from '../jobs/task-rows.ts'
 
-type Stream = LogWanted['stream']
+type Stream = LogRequest['stream']
 
 export const logs: Command = {
   usage: ['[options] JOB'],
@@ -78,7 +78,7 @@ function notStarted(detail: JobDetail): Error {
 async function oneTask(
   context: Context,
   job: JobReader,
-  { stream, ...request }: Omit<LogWanted, 'stream'> & { readonly stream: Stream | 'both' },
+  { stream, ...request }: Omit<LogRequest, 'stream'> & { readonly stream: Stream | 'both' },
 ): Promise<number> {
   const stop = new AbortController()
   let isInterrupted = false
@@ -104,7 +104,7 @@ async function oneTask(
 async function printStream(
   { terminal, json }: Context,
   chunks: AsyncIterable<Uint8Array>,
-  { task, stream }: Pick<LogWanted, 'task' | 'stream'>,
+  { task, stream }: Pick<LogRequest, 'task' | 'stream'>,
 ): Promise<void> {
   // A chunk may end within a multibyte character, which the decoder buffers until the rest arrives.
   const decoder = new TextDecoder()
@@ -155,7 +155,7 @@ async function runPeek(context: Context): Promise<number> {
     throw usageFailure(`expected a job and a path, got ${args.words.length} arguments`)
   }
   const home = await homeOf(context, jobArg)
-  const task = taskMeant(home, args.value('task'))
+  const task = selectTask(home, args.value('task'))
   const clean = path.replace(/^\.?\/+/, '').replace(/\/+$/, '')
   const response = await requestPeek(context, home, { task, path: clean, offset: 0 })
   if (response.kind === 'directory') {
@@ -171,7 +171,7 @@ function requestPeek(
   home: JobHome,
   args: { readonly task: number; readonly path: string; readonly offset: number },
 ): Promise<PeekResponse> {
-  return askTask<PeekResponse>(context, home, { verb: 'peek', args })
+  return requestFromTask<PeekResponse>(context, home, { verb: 'peek', args })
 }
 
 async function printFile(

@@ -1,7 +1,7 @@
 // `gridnode prices`: shows the price list of the local site or another site.
 
 import type { PricesResponse } from '../../node/http/api/prices.ts'
-import { guestsText, timesText, timeText, whoseText } from '../../protocol/accounting/price-list.ts'
+import { guestsText, formatMultiplier, timeText, describePriceTerms } from '../../protocol/accounting/price-list.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
 import { credits, jsonText, printable, table } from '../base/output.ts'
@@ -47,12 +47,12 @@ function pricesText({ terminal, style }: Context, response: PricesResponse): str
     rows.map((row) => [
       row.name,
       row.hours.join(', ') || 'always',
-      whoseText(row),
+      describePriceTerms(row),
       credits(row.task),
       credits(row.coreHour),
       credits(row.gibHour),
       isOlder ? '-' : credits(row.gpuHour),
-      isOlder ? '-' : timesText(row.factorPermilleMax),
+      isOlder ? '-' : formatMultiplier(row.factorPermilleMax),
     ]),
     { width: terminal.out.columns(), style },
   )
@@ -77,7 +77,7 @@ function headText({ site, own, epochMs, offsetMinutes, timeZone, now }: PricesRe
   const load =
     now.factorPermille === 1_000
       ? ''
-      : ` ${credits(now.coreHour)}, ${timesText(now.factorPermille)} ${cause}`
+      : ` ${credits(now.coreHour)}, ${formatMultiplier(now.factorPermille)} ${cause}`
   const price = `${credits(now.askedCoreHour)} cr per core-hour`
   const payer = own ? 'other sites' : 'this site'
   return `${printable(site)}${when}: ${price} for ${payer} now (${printable(now.row)}${load})`

@@ -5,7 +5,7 @@ import type { OptionTable } from '../base/arguments.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes } from '../base/failure.ts'
 import { clockText, credits, jsonText, printable } from '../base/output.ts'
-import { askQuote, sameCommand } from '../submit/plan-selection.ts'
+import { requestQuote, sameCommand } from '../submit/plan-selection.ts'
 import { noPlan, plansText, sizeText } from '../submit/quote-text.ts'
 import { quotedJob } from '../submit/quoted-job.ts'
 import { jobOptionTable } from './submit.ts'
@@ -39,7 +39,7 @@ export const quote: Command = {
 async function runQuote(context: Context): Promise<number> {
   const { args, terminal, json } = context
   const job = await quotedJob(context)
-  const response = await askQuote(context, job)
+  const response = await requestQuote(context, job)
   if (json) {
     await terminal.out.write(jsonText(response))
     return response.plans.length > 0 ? exitCodes.done : exitCodes.failed

@@ -1,7 +1,7 @@
 // `gridnode status`: lists jobs, or shows the details of a job.
 
 import type { JobSummary, NodeInfo } from '../../node/http/api/jobs.ts'
-import { isPattern, likeName } from '../../protocol/base/name-pattern.ts'
+import { isPattern, matchesNamePattern } from '../../protocol/base/name-pattern.ts'
 import { numberOption } from '../base/arguments.ts'
 import type { Query } from '../base/client.ts'
 import type { Command, Context } from '../base/command.ts'
@@ -10,7 +10,7 @@ import { isSharedSite } from '../base/identify.ts'
 import { age, credits, jsonText, printable, table } from '../base/output.ts'
 import { warnOfQuarantine } from '../base/quarantine.ts'
 import { allowanceText } from '../jobs/allowance-text.ts'
-import { passes, stateAsked } from '../jobs/job-filter.ts'
+import { passes, stateOption } from '../jobs/job-filter.ts'
 import { paintState } from '../jobs/job-text.ts'
 
 export const status: Command = {
@@ -64,7 +64,7 @@ async function runStatus(context: Context): Promise<number> {
     numberOption(args, 'limit', { max: localJobsMax }) ?? (chosen[0] === 'all' ? localJobsMax : 20)
   const filter = {
     name: args.value('name'),
-    state: stateAsked(args),
+    state: stateOption(args),
     site: args.value('site'),
     queue: args.value('queue'),
     project: args.value('project'),
@@ -92,7 +92,7 @@ async function runStatus(context: Context): Promise<number> {
       ? undefined
       : await (
           await import('../jobs/job-home.ts')
-        ).jobsAt<readonly JobSummary[]>(context, home, {
+        ).remoteJobs<readonly JobSummary[]>(context, home, {
           state,
           limit: remoteLimit,
         })
@@ -101,7 +101,7 @@ async function runStatus(context: Context): Promise<number> {
         .filter(
           (job) =>
             passes(job, { ...filter, name: undefined }) &&
-            (name === undefined || likeName(name, job.name)),
+            (name === undefined || matchesNamePattern(name, job.name)),
         )
         .slice(0, limit)
     : await context.client().get<readonly JobSummary[]>('/v1/jobs', { ...query, limit })

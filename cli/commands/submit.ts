@@ -36,7 +36,7 @@ import {
   readWork,
   refusedText,
   ScriptRefused,
-  wholeOptions,
+  mergedOptions,
   type Work,
 } from '../submit/job-script.ts'
 import { pathWarnings } from '../submit/path-warnings.ts'
@@ -272,7 +272,7 @@ async function runSubmit(context: Context): Promise<number> {
   const { args, terminal, json } = context
   const work = await readWorkOrFail(context)
   const { directives } = work
-  const { merged, commandLine } = wholeOptions(context, directives)
+  const { merged, commandLine } = mergedOptions(context, directives)
   await checkExpressions(merged)
   const seenAt = directorySeen(merged.workDirectory, terminal.cwd)
   if (!json && !args.flag('quiet')) {

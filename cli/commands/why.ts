@@ -8,7 +8,7 @@ import { wrap, type Command, type Context } from '../base/command.ts'
 import { exitCodes, failure, usageFailure } from '../base/failure.ts'
 import { age, credits, inLocalTime, jsonText, plural, printable, table } from '../base/output.ts'
 import { homeOf } from '../jobs/job-home.ts'
-import { adviceLines, givenBackText } from '../jobs/job-text.ts'
+import { adviceLines, returnedTasksText } from '../jobs/job-text.ts'
 import { reasonText, verdictText } from '../jobs/why-text.ts'
 
 export const why: Command = {
@@ -62,7 +62,7 @@ function whyText(context: Context, response: WhyResponse): string {
     ...wrap(`job ${response.job}: ${note}`, width),
     ...adviceLines(response.wait, width),
   ]
-  const parts = [`${head.join('\n')}\n${givenBackText(context, response.givenBack)}`]
+  const parts = [`${head.join('\n')}\n${returnedTasksText(context, response.givenBack)}`]
   const hidden = Math.max(0, response.rounds.length - roundsShown)
   if (hidden > 0) parts.push(`${plural(hidden, 'earlier round')} not shown (--round N)\n`)
   if (response.rounds.length === 0) parts.push('no auction was held\n')

@@ -2,15 +2,15 @@
 
 import type { AccountResponse } from '../../node/http/api/users.ts'
 import type { Context } from '../base/command.ts'
-import { valueOf, type Constraint } from './job-home.ts'
+import { requestValue, type RequestParams } from './job-home.ts'
 
 /** If the site does not know the key, the client registers it through the login and retries. */
-export function askAccount(
+export function requestAccount(
   context: Context,
   site: string,
-  params?: Constraint,
+  params?: RequestParams,
 ): Promise<AccountResponse> {
-  return valueOf<AccountResponse>(context, {
+  return requestValue<AccountResponse>(context, {
     site,
     verb: 'account',
     job: '',

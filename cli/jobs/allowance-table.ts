@@ -3,7 +3,7 @@
 import type { AllowanceRow } from '../../node/http/api/users.ts'
 import type { Context } from '../base/command.ts'
 import { credits, table } from '../base/output.ts'
-import { lastDay, thenText } from './allowance-text.ts'
+import { lastDay, exhaustedText } from './allowance-text.ts'
 
 export function allowanceTable(
   { terminal, style }: Context,
@@ -30,7 +30,7 @@ export function allowanceTable(
       ...(isShared ? [credits(one.granted ?? '0')] : []),
       one.left === undefined ? '-' : credits(one.left),
       lastDay(one),
-      one.of === undefined ? thenText[one.beyond] : 'requests more',
+      one.of === undefined ? exhaustedText[one.beyond] : 'requests more',
     ]),
     { width: terminal.out.columns(), style },
   )

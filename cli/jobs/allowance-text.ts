@@ -4,7 +4,7 @@ import type { AllowanceRow } from '../../node/http/api/users.ts'
 import { credits, day } from '../base/output.ts'
 
 /** The effect on jobs when an allowance is exhausted. */
-export const thenText = {
+export const exhaustedText = {
   stop: 'jobs wait',
   slow: 'low priority',
   warn: 'warn only',

@@ -8,8 +8,8 @@ import { wrap, type Context } from '../base/command.ts'
 import { CommandFailure, exitCodes, usageFailure } from '../base/failure.ts'
 import { jsonText, printable } from '../base/output.ts'
 import { freshNonce, userName } from '../base/user-key.ts'
-import { allJobs, stateAsked, type Filter } from './job-filter.ts'
-import { askVerb, homeOf, type Constraint, type JobHome } from './job-home.ts'
+import { allJobs, stateOption, type Filter } from './job-filter.ts'
+import { requestControl, homeOf, type RequestParams, type JobHome } from './job-home.ts'
 
 export const filterOptions: OptionTable = {
   name: { kind: 'value', value: 'NAME', help: 'select unfinished jobs with this name' },
@@ -23,7 +23,7 @@ export const filterOptions: OptionTable = {
   queue: { kind: 'value', short: 'q', value: 'NAME', help: 'select unfinished jobs in this queue' },
 }
 
-export const verbOptions: OptionTable = {
+export const controlOptions: OptionTable = {
   operator: { kind: 'flag', help: "act as an operator of the home site, on any user's jobs" },
   wait: {
     kind: 'value',
@@ -37,7 +37,7 @@ function filterOf(context: Context): Filter {
   return {
     name: args.value('name'),
     user: args.value('user'),
-    state: stateAsked(args),
+    state: stateOption(args),
     site: args.value('site'),
     queue: args.value('queue'),
   }
@@ -47,7 +47,7 @@ function filterOf(context: Context): Filter {
  * Returns the jobs named on the command line or matched by the filter. Unless the filter specifies
  * a user, it matches only the caller's jobs.
  */
-export async function jobsMeant(context: Context, jobArgs: readonly string[]): Promise<string[]> {
+export async function selectJobs(context: Context, jobArgs: readonly string[]): Promise<string[]> {
   const filter = filterOf(context)
   const isFiltered = Object.values(filter).some((value) => value !== undefined)
   if (jobArgs.length > 0 && isFiltered) {
@@ -69,18 +69,18 @@ interface ControlResult {
 }
 
 /** Sends one request per job. A rejected request does not prevent the others. */
-export async function runVerb(
+export async function runControl(
   context: Context,
   verb: JobRequest['verb'],
   words: readonly string[],
-  params: Constraint = {},
+  params: RequestParams = {},
 ): Promise<number> {
   const { terminal, json } = context
   const seconds = numberOption(context.args, 'wait', { min: 0, max: 99_999 }) ?? 10
   const untilMs = terminal.nowEpochMs() + seconds * 1_000
   const results: ControlResult[] = []
   let firstRefusal: CommandFailure | undefined
-  const selected = await jobsMeant(context, words)
+  const selected = await selectJobs(context, words)
   if (selected.length === 0) {
     await terminal.out.write(json ? jsonText([]) : 'no matching unfinished jobs\n')
     return exitCodes.done
@@ -106,7 +106,7 @@ export async function runVerb(
 interface ControlRequest {
   readonly verb: JobRequest['verb']
   readonly word: string
-  readonly wish: Constraint
+  readonly wish: RequestParams
   readonly untilMs: number
 }
 
@@ -118,7 +118,7 @@ async function requestOne(
   const home = await homeOf(context, word, isOperator)
   const nonce = freshNonce()
   const { tasks } = home.name
-  const response = await askVerb(context, home, {
+  const response = await requestControl(context, home, {
     verb,
     nonce,
     isOperator,

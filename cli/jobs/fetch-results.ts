@@ -7,12 +7,12 @@ import { mkdir, open, rename, rm, utimes, writeFile } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import type { JobDetail, ResultFile } from '../../node/http/api/jobs.ts'
 import { utimeOf } from '../../protocol/rules/jobs/file-attributes.ts'
-import { pathFault } from '../../protocol/rules/jobs/manifest.ts'
+import { pathErrorOf } from '../../protocol/rules/jobs/manifest.ts'
 import { namesSite, streamPaths, type StreamPaths } from '../../protocol/rules/jobs/output-paths.ts'
 import type { Context } from '../base/command.ts'
 import { CommandFailure, exitCodes, failure } from '../base/failure.ts'
 import { liveLine, transferText } from '../base/progress.ts'
-import { cutShort, fetchSmall, inBundles, isSmall } from './fetch-small.ts'
+import { truncatedError, fetchSmall, inBundles, isSmall } from './fetch-small.ts'
 import type { JobReader } from './job-home.ts'
 import { taskRowsOf } from './task-rows.ts'
 
@@ -61,7 +61,7 @@ export async function fetchResults(
   try {
     await mkdir(directory, { recursive: true })
     for (const { path } of listed.filter((file) => file.directory)) {
-      if (!pathFault(path)) await mkdir(join(directory, path), { recursive: true })
+      if (!pathErrorOf(path)) await mkdir(join(directory, path), { recursive: true })
     }
     const onBytes = (bytes: number): void => {
       done += bytes
@@ -154,7 +154,7 @@ function placed(files: readonly ResultFile[], { detail, sites, directory }: Plac
     const target = match[2] === 'out' ? paths.out : paths.error
     if (target === undefined) return []
     const other = taken.get(target)
-    if (pathFault(target) || (other !== undefined && other !== key)) return [plain]
+    if (pathErrorOf(target) || (other !== undefined && other !== key)) return [plain]
     taken.set(target, key)
     return [{ ...file, target, behind: other === key }]
   })
@@ -168,7 +168,7 @@ function outFirst(a: ResultFile, b: ResultFile): number {
 
 /** Validates a target. All targets are validated before the first file is written. */
 function checkTarget(file: PlacedFile, directory: string, fetch: Fetch): void {
-  const problem = pathFault(file.path) ?? pathFault(file.target)
+  const problem = pathErrorOf(file.path) ?? pathErrorOf(file.target)
   if (problem) {
     const detail =
       'the daemon reported an invalid result path ' +
@@ -213,7 +213,7 @@ async function fetchFile(
       await handle.close()
     }
     if (size !== file.sizeBytes) {
-      throw cutShort(file, size)
+      throw truncatedError(file, size)
     }
     await mkdir(dirname(target), { recursive: true })
     if (file.behind) await writeFile(target, createReadStream(part), { flag: 'a' })

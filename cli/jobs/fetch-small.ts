@@ -62,7 +62,7 @@ export async function fetchSmall(
   const created = new Set<string>()
   for (const file of files) {
     const bytes = found.get(file.path) ?? new Uint8Array(0)
-    if (bytes.length !== file.sizeBytes) throw cutShort(file, bytes.length)
+    if (bytes.length !== file.sizeBytes) throw truncatedError(file, bytes.length)
     const target = join(directory, file.target)
     if (!created.has(dirname(target))) mkdirSync(dirname(target), { recursive: true })
     created.add(dirname(target))
@@ -76,7 +76,7 @@ export async function fetchSmall(
   return true
 }
 
-export function cutShort({ path, sizeBytes }: ResultFile, receivedBytes: number): Error {
+export function truncatedError({ path, sizeBytes }: ResultFile, receivedBytes: number): Error {
   const detail =
     `incomplete download of ${path}: received ${receivedBytes} ` +
     `of ${sizeBytes} bytes; run the command again`

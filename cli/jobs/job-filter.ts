@@ -1,7 +1,7 @@
 // Filters jobs by name, user, state, site, queue or project.
 
 import type { JobStateName, JobSummary } from '../../node/http/api/jobs.ts'
-import { likeName, likeSite } from '../../protocol/base/name-pattern.ts'
+import { matchesNamePattern, matchesSitePattern } from '../../protocol/base/name-pattern.ts'
 import { projectKey } from '../../protocol/rules/jobs/users/project-name.ts'
 import type { Arguments } from '../base/arguments.ts'
 import type { Query } from '../base/client.ts'
@@ -29,7 +29,7 @@ const states: Readonly<Record<JobStateName, true>> = {
 }
 
 /** Returns the value of --state. Throws a usage failure if it is not a job state. */
-export function stateAsked(args: Arguments): string | undefined {
+export function stateOption(args: Arguments): string | undefined {
   const state = args.value('state')
   if (state === undefined || Object.hasOwn(states, state)) return state
   throw usageFailure(`--state: expected one of ${Object.keys(states).join(', ')}, got '${state}'`)
@@ -40,9 +40,9 @@ export function passes(job: JobSummary, { name, state, site, queue, project }: F
   return (
     (name === undefined || job.name === name) &&
     (state === undefined || job.state === state) &&
-    (site === undefined || job.sites.some((one) => likeSite(site, one))) &&
-    (queue === undefined || likeName(queue, job.queue ?? '')) &&
-    (project === undefined || likeName(projectKey(project), projectKey(job.project ?? '')))
+    (site === undefined || job.sites.some((one) => matchesSitePattern(site, one))) &&
+    (queue === undefined || matchesNamePattern(queue, job.queue ?? '')) &&
+    (project === undefined || matchesNamePattern(projectKey(project), projectKey(job.project ?? '')))
   )
 }
 

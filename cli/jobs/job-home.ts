@@ -30,10 +30,10 @@ export interface JobReader {
   resultFile(path: string, signal?: AbortSignal): AsyncIterable<Uint8Array>
   /** Fetches several small files in the format of chunk-bundle.ts. Only for local jobs. */
   smallFiles?(paths: readonly string[], signal: AbortSignal): Promise<Uint8Array>
-  log(request: LogWanted, signal?: AbortSignal): AsyncIterable<Uint8Array>
+  log(request: LogRequest, signal?: AbortSignal): AsyncIterable<Uint8Array>
 }
 
-export interface LogWanted {
+export interface LogRequest {
   readonly task: number
   readonly stream: 'stdout' | 'stderr'
   /** Keeps reading until the task finishes. */
@@ -50,7 +50,7 @@ export interface JobHome extends JobReader {
 }
 
 /** The parameters of a request, other than its verb and job. */
-export type Constraint = Partial<
+export type RequestParams = Partial<
   Pick<JobRequest, 'tasks' | 'signal' | 'sites' | 'change' | 'exec' | 'keys' | 'claim'>
 >
 
@@ -71,9 +71,9 @@ export async function homeOf(
   const client = context.client()
   const isHere =
     name.site === undefined || name.site === (await client.get<NodeInfo>('/v1/info')).site
-  const here = isHere ? await unlessUnknown(jobHere(client, name.id).status()) : undefined
+  const here = isHere ? await unlessUnknown(localJob(client, name.id).status()) : undefined
   if (here && !(here instanceof CommandFailure)) {
-    return { ...jobHere(client, here.job), name, job: here.job, site: '', detail: here }
+    return { ...localJob(client, here.job), name, job: here.job, site: '', detail: here }
   }
   const { site, job: id } = here
     ? await located(context, name.id, here)
@@ -97,7 +97,7 @@ async function unlessUnknown<T>(response: Promise<T>): Promise<T | CommandFailur
 
 async function located(context: Context, id: string, here: CommandFailure): Promise<Located> {
   try {
-    return await valueOf<Located>(context, { site: '', verb: 'locate', job: id })
+    return await requestValue<Located>(context, { site: '', verb: 'locate', job: id })
   } catch (error) {
     // If there is no other site or none knows the job, the local daemon's error is more
     // informative.
@@ -110,7 +110,7 @@ interface HomeRequest {
   readonly site: string
   readonly verb: JobRequest['verb']
   readonly job: string
-  readonly wish?: Constraint
+  readonly wish?: RequestParams
   readonly args?: AskArgs
   readonly nonce?: string
   readonly isOperator?: boolean
@@ -141,7 +141,7 @@ async function sendSigned(context: Context, request: HomeRequest): Promise<AskRe
   return client.post<AskResponse>('/v1/ask', body)
 }
 
-export async function valueOf<T>(context: Context, request: HomeRequest): Promise<T> {
+export async function requestValue<T>(context: Context, request: HomeRequest): Promise<T> {
   const response = await sendSigned(context, request)
   if (response.kind !== 'value') throw malformed(request.site)
   return response.value as T
@@ -155,10 +155,10 @@ function malformed(site: string): CommandFailure {
 }
 
 /** Sends a control request to the job's home. Repeating it with the same nonce has no effect. */
-export async function askVerb(
+export async function requestControl(
   context: Context,
   home: Pick<JobHome, 'job' | 'site'>,
-  params: Constraint & {
+  params: RequestParams & {
     readonly verb: JobRequest['verb']
     readonly nonce: string
     readonly isOperator: boolean
@@ -166,25 +166,25 @@ export async function askVerb(
 ): Promise<VerbResponse> {
   const { verb, nonce, isOperator, ...rest } = params
   const { job, site } = home
-  return valueOf<VerbResponse>(context, { site, verb, job, nonce, isOperator, wish: rest })
+  return requestValue<VerbResponse>(context, { site, verb, job, nonce, isOperator, wish: rest })
 }
 
 /** Sends a request to a running task, to read its files or run a process in its environment. */
-export async function askTask<T>(
+export async function requestFromTask<T>(
   context: Context,
   home: Pick<JobHome, 'job' | 'site'>,
-  request: { readonly verb: 'peek' | 'exec'; readonly wish?: Constraint; readonly args: AskArgs },
+  request: { readonly verb: 'peek' | 'exec'; readonly wish?: RequestParams; readonly args: AskArgs },
 ): Promise<T> {
-  return valueOf<T>(context, { site: home.site, job: home.job, ...request })
+  return requestValue<T>(context, { site: home.site, job: home.job, ...request })
 }
 
 /** Lists the user's jobs at a remote home. */
-export function jobsAt<T>(context: Context, site: string, args: AskArgs): Promise<T> {
-  return valueOf<T>(context, { site, verb: 'list', job: '', args })
+export function remoteJobs<T>(context: Context, site: string, args: AskArgs): Promise<T> {
+  return requestValue<T>(context, { site, verb: 'list', job: '', args })
 }
 
 /** Returns a reader for a local job. `id` may be a prefix. */
-export function jobHere(client: Client, id: string): JobReader {
+export function localJob(client: Client, id: string): JobReader {
   const path = `/v1/jobs/${id}`
   return {
     status: (tasks) => client.get(path, { tasks }),
@@ -205,7 +205,7 @@ function remoteJob(
   const query = <T>(
     verb: 'status' | 'why' | 'fetch',
     more: Partial<HomeRequest> = {},
-  ): Promise<T> => valueOf<T>(context, { ...at, verb, ...more })
+  ): Promise<T> => requestValue<T>(context, { ...at, verb, ...more })
   return {
     status: (tasks) => query('status', tasks === undefined ? {} : { wish: { tasks } }),
     why: () => query('why'),

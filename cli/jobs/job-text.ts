@@ -49,7 +49,7 @@ export function endedText(summary: JobSummary, style: Style): string {
 const returnedShown = 5
 
 /** Lists why sites returned tasks, newest last. The result ends in a newline or is empty. */
-export function givenBackText(context: Context, rows: readonly GivenBackRow[] = []): string {
+export function returnedTasksText(context: Context, rows: readonly GivenBackRow[] = []): string {
   const width = Math.min(context.terminal.out.columns(), 100)
   const now = context.terminal.nowEpochMs()
   return rows

@@ -3,7 +3,7 @@
 import { usageFailure } from '../base/failure.ts'
 import type { JobHome } from './job-home.ts'
 
-export function taskMeant({ name, detail }: JobHome, option: string | undefined): number {
+export function selectTask({ name, detail }: JobHome, option: string | undefined): number {
   const text = option ?? name.tasks
   if (text !== undefined) {
     if (/^[0-9]{1,9}$/.test(text)) return Number(text)

@@ -31,7 +31,7 @@ import { allowanceText } from './allowance-text.ts'
 import { failuresText } from './failure-text.ts'
 import type { JobHome } from './job-home.ts'
 import { homeByIdOrName } from './job-lookup.ts'
-import { adviceLines, givenBackText, paintState, tasksText } from './job-text.ts'
+import { adviceLines, returnedTasksText, paintState, tasksText } from './job-text.ts'
 import { taskRowsOf } from './task-rows.ts'
 import { unreturnedText } from './unreturned-text.ts'
 
@@ -134,7 +134,7 @@ function detailText(context: Context, detail: JobDetail): string {
   const restarts = Math.max(0, ...detail.taskRows.map((row) => row.restarts ?? 0))
   if (restarts > 0)
     fact('requeued', `${plural(restarts, 'time')}, with the files of the previous run`)
-  let text = `${lines.join('\n')}\n${givenBackText(context, detail.givenBack)}`
+  let text = `${lines.join('\n')}\n${returnedTasksText(context, detail.givenBack)}`
   text += unreturnedText(context, detail)
   if (detail.asked !== undefined) text += `\n${requestsText(context, detail.asked)}`
   if (detail.contracts.length > 0) text += `\n${contractsText(context, detail.contracts)}`

@@ -1,9 +1,9 @@
 // Prints a task's standard output and standard error on a terminal, for `logs` and `submit --wait`.
 
 import type { Context } from '../base/command.ts'
-import type { LogWanted } from './job-home.ts'
+import type { LogRequest } from './job-home.ts'
 
-type Stream = LogWanted['stream']
+type Stream = LogRequest['stream']
 
 /**
  * Prints both streams unmodified, with a heading at each change of stream, as tail(1) does for

@@ -9,7 +9,7 @@ import { credits, inLocalTime, plural, printable } from '../base/output.ts'
 import { bar, liveLine, transferText, type LiveLine } from '../base/progress.ts'
 import type { Terminal } from '../base/terminal.ts'
 import { fetchResults } from './fetch-results.ts'
-import { jobHere } from './job-home.ts'
+import { localJob } from './job-home.ts'
 import { endedText, failedTasksText } from './job-text.ts'
 import { printBoth } from './task-output.ts'
 import { unreturnedText } from './unreturned-text.ts'
@@ -221,7 +221,7 @@ async function printBids(
   job: string,
   print: (subject: string, text: string) => void,
 ): Promise<void> {
-  const why = await jobHere(context.client(), job).why()
+  const why = await localJob(context.client(), job).why()
   for (const round of why.rounds) {
     if (!round.rows.some(({ awardedTasks }) => awardedTasks)) continue
     for (const row of round.rows) {
@@ -235,7 +235,7 @@ async function finish(context: Context, watch: Watch, summary: JobSummary): Prom
   const showsOutput = terminal.out.tty && !json && !watch.quiet && summary.tasks.total === 1
   const isOutputShown = showsOutput && (await printOutput(context, watch.job))
   if (!json && !watch.quiet) await terminal.out.write(`${endedText(summary, style)}\n`)
-  const job = jobHere(context.client(), watch.job)
+  const job = localJob(context.client(), watch.job)
   let detail: JobDetail | undefined
   if (summary.state !== 'done') {
     detail = await job.status()
@@ -267,7 +267,7 @@ async function finish(context: Context, watch: Watch, summary: JobSummary): Prom
  */
 async function printOutput(context: Context, id: string): Promise<boolean> {
   const { terminal } = context
-  const job = jobHere(context.client(), id)
+  const job = localJob(context.client(), id)
   try {
     const [row] = (await job.status()).taskRows
     if (row?.state !== 'done' && row?.state !== 'failed') return false

@@ -1,10 +1,10 @@
 // Describes the reason codes of `gridnode why`, for `gridnode help reasons`.
 
-import type { LeftOutReason } from '../../protocol/machine/model/home-records.ts'
-import type { UnfitReason } from '../../protocol/rules/market/announce.ts'
+import type { ExclusionReason } from '../../protocol/machine/model/home-records.ts'
+import type { IneligibleReason } from '../../protocol/rules/market/announce.ts'
 import type { BidRefusalReason } from '../../protocol/rules/market/bid.ts'
 
-type Reason = UnfitReason | BidRefusalReason | LeftOutReason | 'withdrew'
+type Reason = IneligibleReason | BidRefusalReason | ExclusionReason | 'withdrew'
 
 const reasons: Readonly<Record<Reason, string>> = {
   placement: 'excluded by --place, --sites or gridnode move',

@@ -21,8 +21,8 @@ export function constraintsOf(options: JobOptions, nowEpochMs: number): JobChang
   const timeless = timelessConstraints(options)
   if (!timeless.ok) throw usageFailure(timeless.refusal.detail)
   const change: JobChange = {
-    ...(deadline && { deadline_ms: timeToCome('deadline', deadline, nowEpochMs) }),
-    ...(startBy && { start_by_ms: timeToCome('start-by', startBy, nowEpochMs) }),
+    ...(deadline && { deadline_ms: futureTime('deadline', deadline, nowEpochMs) }),
+    ...(startBy && { start_by_ms: futureTime('start-by', startBy, nowEpochMs) }),
     ...timeless.value,
   }
   return Object.keys(change).length === 0 ? undefined : change
@@ -37,7 +37,7 @@ export function typedTimes({ deadline, startBy }: JobOptions): string {
   return [deadline, startBy].map((time) => (time ? beginText(time) : 'any time')).join(', ')
 }
 
-export function timeToCome(option: string, time: BeginOption, nowEpochMs: number): number {
+export function futureTime(option: string, time: BeginOption, nowEpochMs: number): number {
   const at = beginEpochMs(time, nowEpochMs)!
   if (at > nowEpochMs) return at
   throw usageFailure(`--${option}: ${clockText(at, nowEpochMs)} is in the past`)

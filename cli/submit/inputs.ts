@@ -28,11 +28,11 @@ import {
 } from '../../protocol/rules/jobs/file-attributes.ts'
 import {
   describeStageRefusal,
-  faultTexts,
+  pathErrorTexts,
   manifestOf,
   packedSizeOf,
   packTree,
-  pathFault,
+  pathErrorOf,
   type Manifest,
   type ManifestFile,
 } from '../../protocol/rules/jobs/manifest.ts'
@@ -54,10 +54,10 @@ export interface Snapshot {
   readonly manifest: Manifest
   readonly files: number
   /** The location from which each distinct chunk can be read again. */
-  readonly chunks: ReadonlyMap<Hash, ChunkPlace>
+  readonly chunks: ReadonlyMap<Hash, ChunkLocation>
 }
 
-export type ChunkPlace =
+export type ChunkLocation =
   | { readonly kind: 'file'; readonly path: string; readonly start: number; readonly bytes: number }
   | { readonly kind: 'memory'; readonly content: Uint8Array }
 
@@ -91,7 +91,7 @@ export async function takeSnapshot(
   }
   for (const input of inputs) await findInput(input, found)
   checkUnique(found)
-  const chunks = new Map<Hash, ChunkPlace>()
+  const chunks = new Map<Hash, ChunkLocation>()
   const total = found.files.reduce((sum, file) => sum + file.sizeBytes, 0)
   await checkSize?.(total)
   const files: ManifestFile[] = []
@@ -125,7 +125,7 @@ export async function sizeOfInputs(inputs: readonly PlacedInput[]): Promise<numb
  * Builds the snapshot for files that have been hashed. Adds the chunks of the manifest itself to
  * `chunks`.
  */
-export function packSnapshot(manifest: Manifest, chunks: Map<Hash, ChunkPlace>): Snapshot {
+export function packSnapshot(manifest: Manifest, chunks: Map<Hash, ChunkLocation>): Snapshot {
   const checked = manifestOf(manifest)
   if (!checked.ok) throw failure('bad_inputs', `inputs: ${describeStageRefusal(checked.refusal)}`)
   const packed = packTree(checked.value)
@@ -183,11 +183,11 @@ async function findInput(input: PlacedInput, found: Found): Promise<void> {
   const source = resolve(input.from, input.path)
   const status = statusOf(source, input.path)
   const name = nameOf(input)
-  const problem = name === '' ? undefined : pathFault(name)
+  const problem = name === '' ? undefined : pathErrorOf(name)
   if (problem || (name === '' && !status.isDirectory())) {
     throw usageFailure(
       `input ${input.path} cannot be named '${input.name ?? input.path}' in the job's ` +
-        `directory (it ${problem === undefined ? 'is a file' : faultTexts[problem]}); ` +
+        `directory (it ${problem === undefined ? 'is a file' : pathErrorTexts[problem]}); ` +
         'rename it with ' +
         `--in ${input.path}=NAME`,
     )
@@ -287,7 +287,7 @@ function checkUnique(found: Found): void {
 
 function hashSmall(
   { source, ...file }: FoundFile,
-  locations: Map<Hash, ChunkPlace>,
+  locations: Map<Hash, ChunkLocation>,
   isCached: boolean,
 ): ManifestFile {
   const { sizeBytes } = file
@@ -296,7 +296,7 @@ function hashSmall(
   try {
     for (let done = 0; done < sizeBytes;) {
       const bytesRead = readSync(fd, content, done, sizeBytes - done, done)
-      if (bytesRead === 0) throw changed(source)
+      if (bytesRead === 0) throw inputChangedError(source)
       done += bytesRead
     }
   } finally {
@@ -317,7 +317,7 @@ function hashSmall(
 
 async function hashFile(
   file: FoundFile,
-  locations: Map<Hash, ChunkPlace>,
+  locations: Map<Hash, ChunkLocation>,
   onBytes: (bytes: number) => void,
 ): Promise<ManifestFile> {
   const handle = await open(file.source, 'r')
@@ -352,11 +352,11 @@ export async function readFully(
   let done = 0
   while (done < into.length) {
     const { bytesRead } = await handle.read(into, done, into.length - done, start + done)
-    if (bytesRead === 0) throw changed(shown)
+    if (bytesRead === 0) throw inputChangedError(shown)
     done += bytesRead
   }
 }
 
-export function changed(path: string): Error {
+export function inputChangedError(path: string): Error {
   return failure('inputs_changed', `${path} changed while it was being read; submit the job again`)
 }

@@ -6,13 +6,13 @@ import { limits } from '../../protocol/base/limits.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
 import { dialects, type Dialect } from '../../protocol/rules/jobs/job.ts'
 import {
-  describeFault,
+  formatDirectiveError,
   noDirectives,
   readDirectives,
   type Directives,
   type DirectivesRefusal,
 } from '../../protocol/scripts/directives.ts'
-import type { WholeOptions } from '../../protocol/scripts/explain-rows.ts'
+import type { OptionLayers } from '../../protocol/scripts/explain-rows.ts'
 import { withInterpreter } from '../../protocol/scripts/interpreter.ts'
 import {
   joinJobOptions,
@@ -20,9 +20,9 @@ import {
   type JobOptions,
 } from '../../protocol/scripts/options/job-options.ts'
 import { ownOptionNames, readOwnOption } from '../../protocol/scripts/options/native-options.ts'
-import type { DirectiveFault } from '../../protocol/scripts/options/reading.ts'
+import type { DirectiveError } from '../../protocol/scripts/options/reading.ts'
 import { splitWords } from '../../protocol/scripts/options/script-lines.ts'
-import { asksOf, wrongAnswers } from '../../protocol/scripts/site-templates.ts'
+import { promptsOf, promptErrors } from '../../protocol/scripts/site-templates.ts'
 import type { Arguments } from '../base/arguments.ts'
 import { readAtMost, type BoundedRead } from '../base/bounded-read.ts'
 import type { Context } from '../base/command.ts'
@@ -48,7 +48,7 @@ export class ScriptRefused extends Error {
   override name = 'ScriptRefused'
   readonly file: string
   readonly script: string
-  readonly faults: readonly DirectiveFault[]
+  readonly faults: readonly DirectiveError[]
   readonly understood: Directives | undefined
 
   constructor(file: string, script: string, { faults, understood }: DirectivesRefusal) {
@@ -93,7 +93,7 @@ export async function readWork(context: Context): Promise<Work> {
       node,
     }),
   )
-  for (const [name, error] of Object.entries(wrongAnswers(asksOf(script), args.given))) {
+  for (const [name, error] of Object.entries(promptErrors(promptsOf(script), args.given))) {
     throw usageFailure(`${name}: ${error}`)
   }
   if (!directives.ok) throw new ScriptRefused(file, script, directives.refusal)
@@ -112,7 +112,7 @@ export async function readWork(context: Context): Promise<Work> {
 
 /** Formats the first errors of a rejected script. */
 export function refusedText({ file, faults: all }: ScriptRefused): string {
-  const faults = all.slice(0, 20).map((error) => `  ${describeFault(error)}`)
+  const faults = all.slice(0, 20).map((error) => `  ${formatDirectiveError(error)}`)
   const more = all.length - faults.length
   if (more > 0) faults.push(`  and ${more} more`)
   return `${file} was not submitted:\n${faults.join('\n')}`
@@ -167,7 +167,7 @@ export function directorySeen(requested: string | undefined, cwd: string): strin
   )
 }
 
-export function wholeOptions(context: Context, directives: Directives): WholeOptions {
+export function mergedOptions(context: Context, directives: Directives): OptionLayers {
   const commandLine = commandLineOptions(context.args)
   const site = siteDefaults(context.directory)
   const scripted = overrideJobOptions(site, directives.options)

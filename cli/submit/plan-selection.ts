@@ -48,7 +48,7 @@ export function quotedTimes(options: JobOptions): string {
   return options.begin ? `${times}; from ${beginText(options.begin)}` : times
 }
 
-export function askQuote(
+export function requestQuote(
   context: Context,
   { document, wishes, times }: QuotedJob,
 ): Promise<QuoteResponse> {
@@ -118,7 +118,7 @@ async function promptForPlan(context: Context, job: QuotedJob): Promise<Selected
         'then submit --take N',
     )
   }
-  const response = await askQuote(context, job)
+  const response = await requestQuote(context, job)
   const best = response.plans.find((plan) => plan.best) ?? response.plans[0]
   if (!best) throw noPlan(job, response)
   // Prompts go to stderr, because stdout may be redirected to a file.
@@ -185,7 +185,7 @@ async function planUnavailable(
   { choice: { plan }, ...job }: QuotedJob & { readonly choice: Choice },
   note: string,
 ): Promise<Error> {
-  const response = await askQuote(context, job)
+  const response = await requestQuote(context, job)
   const names = plan.sites.map(({ site }) => site)
   const same = response.plans.find(
     ({ sites }) => sites.map(({ site }) => site).join(' ') === names.join(' '),

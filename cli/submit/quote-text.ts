@@ -101,7 +101,7 @@ function notesText(
         (beginsEpochMs === undefined ? 'now' : 'the begin time'),
     )
   }
-  lines.push(...leftOutLines(response, all))
+  lines.push(...excludedLines(response, all))
   return lines.map((line) => `${wrap(printable(line), width).join('\n  ')}\n`).join('')
 }
 
@@ -113,7 +113,7 @@ function isBidder({ verdict, reason }: QuotedSite): boolean {
 /**
  * Lists the sites that cannot run the job, with their reasons. Many sites are summarized by reason.
  */
-export function leftOutLines(
+export function excludedLines(
   { sites, unnamed = [], madeEpochMs }: QuoteResponse,
   all: boolean,
 ): string[] {
@@ -160,7 +160,7 @@ export function noPlan(
   const { sites, tasks, madeEpochMs } = response
   const bids = sites.filter(isBidder)
   if (bids.length === 0) {
-    const lines = leftOutLines(response, true).map((line) => `  ${line}`)
+    const lines = excludedLines(response, true).map((line) => `  ${line}`)
     const none =
       response.beginsEpochMs === undefined
         ? 'no site can currently run the job'
@@ -185,7 +185,7 @@ export function noPlan(
   }
   const { deadline_ms: deadline = 0, sites_max: sitesMax = 0 } = constraints
   if (deadline > 0 && constraints.late !== 'finish') {
-    const lines = leftOutLines(response, false).map((line) => `\n  ${line}`)
+    const lines = excludedLines(response, false).map((line) => `\n  ${line}`)
     return failure(
       'no_plan',
       `no plan finishes all ${tasks} tasks by ${clockText(deadline, madeEpochMs)}; specify a ` +

@@ -14,7 +14,7 @@ import {
   readWork,
   refusedText,
   ScriptRefused,
-  wholeOptions,
+  mergedOptions,
 } from './job-script.ts'
 import { quotedTimes } from './plan-selection.ts'
 import { preflight, printNotes } from './preflight.ts'
@@ -28,7 +28,7 @@ export async function quotedJob(context: Context): Promise<QuotedJob> {
   const work = await readWork(context).catch((error: unknown) => {
     throw error instanceof ScriptRefused ? usageFailure(refusedText(error)) : error
   })
-  const { merged, commandLine } = wholeOptions(context, work.directives)
+  const { merged, commandLine } = mergedOptions(context, work.directives)
   await checkExpressions(merged)
   const from = commandLine.inputs ? terminal.cwd : work.scriptDirectory
   const user = openUser(terminal)

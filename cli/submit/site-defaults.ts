@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
 import { readSiteDefaults, siteDefaultsFile } from '../../protocol/scripts/site-defaults.ts'
-import { blockedDirectory, whyUnreadable } from '../base/denied.ts'
+import { blockedDirectory, explainReadDenial } from '../base/denied.ts'
 import { failure } from '../base/failure.ts'
 
 export function siteDefaults(directory: string): JobOptions {
@@ -16,7 +16,7 @@ export function siteDefaults(directory: string): JobOptions {
     const { code, message } = error as NodeJS.ErrnoException
     // If the user cannot enter the data directory, the first request to the daemon reports that.
     if (code === 'ENOENT' || code === 'ENOTDIR' || blockedDirectory(path) !== undefined) return {}
-    throw failure('bad_defaults', code === 'EACCES' ? whyUnreadable(path) : `${path}: ${message}`)
+    throw failure('bad_defaults', code === 'EACCES' ? explainReadDenial(path) : `${path}: ${message}`)
   }
   const read = readSiteDefaults(text)
   if (read.ok) return read.value

@@ -7,7 +7,7 @@ import {
   templateNames,
   templatesDirectory,
 } from '../../protocol/scripts/site-templates.ts'
-import { whyUnreadable } from '../base/denied.ts'
+import { explainReadDenial } from '../base/denied.ts'
 import { failure, usageFailure } from '../base/failure.ts'
 
 /** @throws a usage failure that lists the available templates */
@@ -31,6 +31,6 @@ function isPresent(path: string): boolean {
     return true
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EACCES') return false
-    throw failure('unreadable', whyUnreadable(path))
+    throw failure('unreadable', explainReadDenial(path))
   }
 }

@@ -13,7 +13,7 @@ import type { Hash } from '../../protocol/base/ids.ts'
 import type { Client } from '../base/client.ts'
 import { CommandFailure } from '../base/failure.ts'
 import { transferText, type LiveLine } from '../base/progress.ts'
-import { changed, readFully, type Snapshot } from './inputs.ts'
+import { inputChangedError, readFully, type Snapshot } from './inputs.ts'
 
 const parallelUploads = 8
 const hashesPerRequest = 4_096
@@ -104,7 +104,7 @@ async function readAgain(hash: Hash, snapshot: Snapshot): Promise<Uint8Array> {
   try {
     const content = Buffer.allocUnsafe(location.bytes)
     await readFully(handle, content, location.start, location.path)
-    if (sha256Hex(content) !== hash) throw changed(location.path)
+    if (sha256Hex(content) !== hash) throw inputChangedError(location.path)
     return content
   } finally {
     await handle.close()

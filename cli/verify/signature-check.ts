@@ -21,11 +21,11 @@ const soundKeys = new Map<string, boolean>()
 
 /** Equivalent to `verify` in protocol/base/crypto.ts, but faster for valid signatures. */
 export function isSigned({ publicKey, message, signature }: Signed): boolean {
-  return isQuickYes({ publicKey, message, signature }) || verify(publicKey, message, signature)
+  return passesFastCheck({ publicKey, message, signature }) || verify(publicKey, message, signature)
 }
 
 /** Returns true only if `verify` would accept the signature. False is inconclusive. */
-export function isQuickYes({ publicKey, message, signature }: Signed): boolean {
+export function passesFastCheck({ publicKey, message, signature }: Signed): boolean {
   if (!sodium || signature.length !== 64 || !isSound(publicKey)) return false
   return sodium.crypto_sign_verify_detached(
     asBuffer(signature),

@@ -21,7 +21,7 @@ export function creditsArg(amount: bigint): string {
  * Returns the `logAction` of a server. If the action issued a statement, the record links to its
  * ledger entry, which is one of the most recent.
  */
-export function actNoter({
+export function adminLogger({
   loop,
   ...log
 }: {
@@ -35,17 +35,17 @@ export function actNoter({
       sids?: readonly string[]
     }
     const issuedSid = sid ?? sids.at(-1)
-    if (issuedSid === undefined) return noteAct(loop, who, args)
+    if (issuedSid === undefined) return logAdminAction(loop, who, args)
     void searchEntries(log, { limit: entriesSearched })
       .then(
         ({ rows }) => rows.find((row) => row.sid === issuedSid)?.index,
         () => undefined,
       )
-      .then((entry) => noteAct(loop, who, args, entry))
+      .then((entry) => logAdminAction(loop, who, args, entry))
   }
 }
 
-export function noteAct(
+export function logAdminAction(
   loop: Pick<Loop, 'push'>,
   who: string,
   args: readonly unknown[],
@@ -65,13 +65,13 @@ function quoted(word: string): string {
 }
 
 /** Sort keys of the admin log. A leading `-` reverses the order. */
-export const actSorts = ['when', '-when', 'who', '-who', 'what', '-what'] as const
+export const adminLogSorts = ['when', '-when', 'who', '-who', 'what', '-what'] as const
 
 /**
  * Returns a page of the admin log. Entries are newest first by default, and also among equal sort
  * keys.
  */
-export function actsPage(
+export function adminLogPage(
   tables: Loop['tables'],
   {
     skip,
@@ -80,7 +80,7 @@ export function actsPage(
   }: {
     readonly skip: number
     readonly limit: number
-    readonly sort?: (typeof actSorts)[number]
+    readonly sort?: (typeof adminLogSorts)[number]
   },
 ): ActsPage {
   const all = sorted(tables, 'acts').map(([, act]) => act)

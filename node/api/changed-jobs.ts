@@ -47,7 +47,7 @@ export async function nextChanges(
 ): Promise<ChangesResponse> {
   const soon = AbortSignal.any([signal, clock.deadline(waitSeconds * 1_000)])
   const endMs = clock.monotonicMs() + waitSeconds * 1_000
-  if (waitSeconds > 0 && since === placeNow(parts)) await parts.watchers.nextChange(soon)
+  if (waitSeconds > 0 && since === changeCursor(parts)) await parts.watchers.nextChange(soon)
   const mayWait = (): boolean => waitSeconds > 0 && !soon.aborted
   const isConcerned = (): boolean => changedJobs(parts, since, viewer)?.own.length !== 0
   for (let poll = 0; poll < othersDelayPolls && mayWait() && !isConcerned(); poll++) {
@@ -59,7 +59,7 @@ export async function nextChanges(
     : Math.min(endMs, takeTurn(parts, isConcerned() ? 'own' : 'others', now))
   if (turn > now) await clock.sleep(turn - now)
   const jobs = changedJobs(parts, since, viewer)
-  return { at: placeNow(parts), ...(jobs && { jobs }) }
+  return { at: changeCursor(parts), ...(jobs && { jobs }) }
 }
 
 /** Reserves the next notification slot in a queue and returns its time. */
@@ -71,7 +71,7 @@ function takeTurn({ watchers }: Parts, queue: 'own' | 'others', now: number): nu
 }
 
 /** Returns the current position in the change stream. A restart of the daemon changes it. */
-export function placeNow({ watchers, info }: Parts): string {
+export function changeCursor({ watchers, info }: Parts): string {
   return `${info().startedEpochMs}.${watchers.changes()}`
 }
 

@@ -20,17 +20,17 @@ import { parseRanges, rangesHave } from '../../protocol/base/ranges.ts'
 import { record, shaped, text } from '../../protocol/base/shape.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
 import { noMemberText } from '../../protocol/machine/links/directory.ts'
-import { isThere, type Knowing } from '../../protocol/machine/links/reach.ts'
+import { mayBeReachable, type LinkContext } from '../../protocol/machine/links/reach.ts'
 import type { Job } from '../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../protocol/machine/model/tables.ts'
 import {
-  isVerb,
+  isJobAction,
   readRequest,
   requestBytesMax,
   type JobRequest,
 } from '../../protocol/rules/jobs/request.ts'
-import { keepInputs } from '../home/home-work.ts'
-import { taskMark } from '../host/task-access.ts'
+import { retainInputs } from '../home/home-work.ts'
+import { taskRequestPrefix } from '../host/task-access.ts'
 import type { AskArgs, AskBody, AskResponse } from '../http/api/requests.ts'
 import { argsShape, listMax } from '../http/job-request-schema.ts'
 import { apiStatus, refused, type ApiReason, type ApiRefusal, type Reply } from '../http/refusal.ts'
@@ -40,7 +40,7 @@ import { get, viewOf } from '../loop/tables.ts'
 import type { Watchers } from '../loop/watchers.ts'
 import type { Network } from '../net/interface.ts'
 import { openRate } from '../net/rate.ts'
-import { askMark, type Serving } from '../serving.ts'
+import { jobRequestPrefix, type Serving } from '../serving.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { clock } from '../system/clock.ts'
 import { messageOf } from '../system/failure.ts'
@@ -48,12 +48,12 @@ import type { Users } from '../users/users.ts'
 import { withFailures } from '../views/jobs/failures.ts'
 import { resultList, resultNamed } from '../views/jobs/job-results.ts'
 import { fileBytes, taskLog, type LogParts } from '../views/jobs/job-streams.ts'
-import { jobDetail, jobSummary, whyAnswer } from '../views/jobs/job-view.ts'
+import { jobDetail, jobSummary, whyResponse } from '../views/jobs/job-view.ts'
 import { isOwn } from '../views/jobs/visibility.ts'
-import { noteAct } from './admin-log.ts'
+import { logAdminAction } from './admin-log.ts'
 
 export interface RequestParts {
-  readonly self: Knowing['self']
+  readonly self: LinkContext['self']
   readonly loop: Loop
   readonly chunks: ChunkStore
   readonly network: Pick<Network, 'request' | 'peersUp'>
@@ -145,7 +145,7 @@ function parseIncoming(incoming: string): { note: string; args: AskArgs } {
   const shape = record({ note: text({ bytesMax: requestBytesMax }), args: argsShape })
   try {
     if (incoming.length > messageBytesMax) return { note: '', args: {} }
-    const read = shaped(shape, JSON.parse(incoming.slice(askMark.length)))
+    const read = shaped(shape, JSON.parse(incoming.slice(jobRequestPrefix.length)))
     return read.ok ? read.value : { note: '', args: {} }
   } catch {
     return { note: '', args: {} }
@@ -159,7 +159,7 @@ async function forward(
   timeoutMs: number,
 ): RequestResult {
   try {
-    const text = askMark + JSON.stringify(incoming)
+    const text = jobRequestPrefix + JSON.stringify(incoming)
     const response: unknown = JSON.parse(await parts.network.request(to, text, { timeoutMs }))
     return parseResponse(to, response)
   } catch (error) {
@@ -184,7 +184,7 @@ function parseResponse(from: SiteName, response: unknown): Outcome<AskResponse, 
 }
 
 function isReachable({ self, loop }: RequestParts, site: SiteName): boolean {
-  return isThere({ view: viewOf(loop.tables), self, now: clock.now() }, site)
+  return mayBeReachable({ view: viewOf(loop.tables), self, now: clock.now() }, site)
 }
 
 /**
@@ -247,7 +247,7 @@ async function handleLocally(parts: RequestParts, incoming: IncomingRequest): Re
     const isSilent = operator.value === undefined && parts.operators().has(request.key)
     return isSilent ? refused('not_found', `${job.refusal.detail}; did you mean --operator?`) : job
   }
-  if (isVerb(request.verb)) return applyCommand(parts, job.value, request, operator.value)
+  if (isJobAction(request.verb)) return applyCommand(parts, job.value, request, operator.value)
   switch (request.verb) {
     case 'locate':
       return ok(value({ site, job: job.value.id }))
@@ -261,7 +261,7 @@ async function handleLocally(parts: RequestParts, incoming: IncomingRequest): Re
         ),
       )
     case 'why':
-      return ok(value(whyAnswer(tables, job.value)))
+      return ok(value(whyResponse(tables, job.value)))
     case 'peek':
     case 'exec':
       return taskPiece(parts, job.value, request, incoming)
@@ -282,7 +282,7 @@ function operatorOf(
   { verb, operator, key, user }: JobRequest,
   isAdmin: boolean,
 ): Outcome<string | undefined, ApiRefusal> {
-  if (operator !== 1) return ok(isVerb(verb) ? undefined : operators().get(key))
+  if (operator !== 1) return ok(isJobAction(verb) ? undefined : operators().get(key))
   const name = operators().get(key) ?? (isAdmin ? user : undefined)
   if (name !== undefined) return ok(name)
   return refused(
@@ -362,7 +362,7 @@ async function applyCommand(
   const notMember = document && (await parts.people.whyNotInProject(document))
   if (notMember) return notMember
   const inputs = parseHash(command.change?.inputs ?? '')
-  if (inputs && (await keepInputs(chunks, job.id, inputs)) > 0) {
+  if (inputs && (await retainInputs(chunks, job.id, inputs)) > 0) {
     return refused('conflict', 'some inputs are missing; upload them first')
   }
   const response = await watchers.ask((request) =>
@@ -380,7 +380,7 @@ async function applyCommand(
   if (response.kind !== 'done') {
     return refused('internal', 'unexpected response from the daemon')
   }
-  if (operator !== undefined) noteAct(loop, operator, [command.verb, job.id, '--operator'])
+  if (operator !== undefined) logAdminAction(loop, operator, [command.verb, job.id, '--operator'])
   const now = get(loop.tables, 'jobs', job.id) ?? job
   return ok(value({ detail: response.detail, job: shortDetail(parts, now) }))
 }
@@ -394,7 +394,7 @@ async function taskPiece(
 ): RequestResult {
   const { self, loop, network, serving } = parts
   const { exec } = request
-  const selected = taskMeant(loop.tables, job, exec?.task ?? args.task)
+  const selected = selectTask(loop.tables, job, exec?.task ?? args.task)
   if (!selected.ok) return selected
   const number = selected.value
   const task = get(loop.tables, 'homeTasks', taskKey(job.id, number))
@@ -407,7 +407,7 @@ async function taskPiece(
     request.verb === 'exec'
       ? { kind: 'exec', tranche: task.tranche, task: number, note, offset }
       : { kind: 'look', tranche: task.tranche, task: number, path: args.path ?? '', offset }
-  const text = taskMark + encode(query)
+  const text = taskRequestPrefix + encode(query)
   try {
     const response =
       task.host === self.site
@@ -431,7 +431,7 @@ function parseTaskResponse(response: string): Outcome<AskResponse, ApiRefusal> {
 
 async function logPiece(parts: RequestParts, job: Job, args: AskArgs): RequestResult {
   const { task, stream = 'stdout', offset = 0 } = args
-  const selected = taskMeant(parts.loop.tables, job, task)
+  const selected = selectTask(parts.loop.tables, job, task)
   if (!selected.ok) return selected
   const query = { job: job.id, task: selected.value, stream, follow: false, offset }
   const over = isTaskOver(parts, job.id, selected.value)
@@ -441,7 +441,7 @@ async function logPiece(parts: RequestParts, job: Job, args: AskArgs): RequestRe
 }
 
 /** Validates a task number. Without one, returns the job's only task. */
-export function taskMeant(
+export function selectTask(
   tables: Tables,
   { id, total }: Job,
   task: number | undefined,

@@ -6,7 +6,7 @@ import { nearest } from '../../protocol/base/nearest.ts'
 import { shaped } from '../../protocol/base/shape.ts'
 import { formatCredits } from '../../protocol/base/units.ts'
 import { inherits, isSameOwner } from '../../protocol/machine/home/inherited-inputs.ts'
-import { defaultBudget, fitOffers } from '../../protocol/machine/home/prices/default-budget.ts'
+import { defaultBudget, eligibleOffers } from '../../protocol/machine/home/prices/default-budget.ts'
 import { defaultBudgetMin } from '../../protocol/rules/jobs/budget.ts'
 import { constraintsShape, type NoticeConstraints } from '../../protocol/rules/jobs/constraints.ts'
 import { jobDocumentShape, type JobDocument } from '../../protocol/rules/jobs/job.ts'
@@ -92,7 +92,7 @@ function parentNotes({ tables }: Site, job: JobDocument): PreflightNote[] {
 
 function moduleNotes({ self, tables }: Site, job: JobDocument): PreflightNote[] {
   if (loadedModules(job.script).length === 0) return []
-  const foreign = fitOffers({ self, view: viewOf(tables), now: clock.now() }, job).map(
+  const foreign = eligibleOffers({ self, view: viewOf(tables), now: clock.now() }, job).map(
     ({ site, attributes }) => ({ site, attributes: attributes.map(({ name }) => name) }),
   )
   const text = moduleWarning(job.script, foreign)

@@ -15,7 +15,7 @@ import type { Watchers } from '../loop/watchers.ts'
 import { openRate } from '../net/rate.ts'
 import { clock } from '../system/clock.ts'
 import { whyRow } from '../views/jobs/job-view.ts'
-import { wrongDocument } from './submission.ts'
+import { checkJobDocument } from './submission.ts'
 
 export interface Quotes {
   /** Requests a new quote [QUOTE-4]. */
@@ -53,7 +53,7 @@ export function openQuotes({
     async ask(document, constraints, times) {
       const tasks = tasksOf(document)
       if (!tasks.ok) return refused('malformed', `${tasks.refusal.reason}: ${tasks.refusal.detail}`)
-      const invalid = wrongDocument({ self, loop }, document)
+      const invalid = checkJobDocument({ self, loop }, document)
       if (invalid) return invalid
       if (!rate.allow(document.key)) {
         return refused(

@@ -9,8 +9,8 @@ import { adminSocketName, socketName, startServer } from '../http/server.ts'
 import { grantAccess } from '../site/directory-access.ts'
 import type { Logger } from '../system/logger.ts'
 import type { Opened } from '../system/opened.ts'
-import { makeUsersDirectory } from '../users/users.ts'
-import { actNoter } from './admin-log.ts'
+import { createProofDirectory } from '../users/users.ts'
+import { adminLogger } from './admin-log.ts'
 import { endpoints } from './endpoints/table.ts'
 import type { Services } from './services.ts'
 
@@ -41,7 +41,7 @@ export async function openSockets(
         node,
         logger,
         bounds: { connectionsMax: config.limits.apiConnectionsMax },
-        logAction: actNoter(node),
+        logAction: adminLogger(node),
       }),
       (one) => one.stop(),
     )
@@ -50,7 +50,7 @@ export async function openSockets(
   const isShared = (socketMode & 0o077) !== 0
   if (isShared) await listen(join(directory, adminSocketName), 0o600, true)
   await listen(socketPath, socketMode, !isShared)
-  if (isShared) makeUsersDirectory(directory, socketPath)
+  if (isShared) createProofDirectory(directory, socketPath)
   const access = { mode: socketMode | config.console.socketMode, gid: statSync(socketPath).gid }
   for (const fix of grantAccess(directory, access)) {
     logger.warn('users lack a permission that they need to use the site', { fix })

@@ -8,7 +8,7 @@ import type { Self } from '../../protocol/machine/model/tables.ts'
 import { readJob, type JobDocument, type SignedJob } from '../../protocol/rules/jobs/job.ts'
 import { readRequest, type JobRequest } from '../../protocol/rules/jobs/request.ts'
 import { compileRank, compileRequirement } from '../../protocol/rules/jobs/requirements.ts'
-import { inputsOwner, keepInputs } from '../home/home-work.ts'
+import { inputsOwner, retainInputs } from '../home/home-work.ts'
 import type { SubmitResponse } from '../http/api/jobs.ts'
 import { refused, type ApiRefusal, type ApiRefused, type Reply } from '../http/refusal.ts'
 import type { Loop } from '../loop/loop.ts'
@@ -17,7 +17,7 @@ import { get, viewOf } from '../loop/tables.ts'
 import type { Watchers } from '../loop/watchers.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { clock } from '../system/clock.ts'
-import { usualNotices } from '../users/default-notifications.ts'
+import { defaultNotifications } from '../users/default-notifications.ts'
 import type { Users } from '../users/users.ts'
 
 export interface SubmissionParts {
@@ -56,7 +56,7 @@ export async function submit(
     (parts.mustProve ? parts.people.whyUnproven(document.key, document.user) : undefined)
   const { user } = document
   const refusal =
-    unproven ?? (await parts.people.whyNotInProject(document)) ?? wrongDocument(parts, document)
+    unproven ?? (await parts.people.whyNotInProject(document)) ?? checkJobDocument(parts, document)
   if (refusal) return refusal
   const constraints =
     alter === undefined || get(loop.tables, 'jobs', id)
@@ -66,7 +66,7 @@ export async function submit(
   const inputs = parseHash(document.inputs)
   if (inputs) {
     try {
-      const missing = await keepInputs(chunks, id, inputs)
+      const missing = await retainInputs(chunks, id, inputs)
       if (missing > 0) {
         return refused('conflict', `${missing} input chunks are missing; upload them first`)
       }
@@ -80,7 +80,7 @@ export async function submit(
       request,
       job: job.value,
       ...(constraints.value && { alter: constraints.value }),
-      ...(parts.self.tellsOwners && { usual: usualNotices(parts.directory, user) }),
+      ...(parts.self.tellsOwners && { usual: defaultNotifications(parts.directory, user) }),
     }),
   )
   if (response.kind !== 'submitted') {
@@ -101,7 +101,7 @@ export async function submit(
  * Performs the checks beyond the job's schema that the state machine relies on. Returns undefined
  * if the job is valid.
  */
-export function wrongDocument(
+export function checkJobDocument(
   { self, loop }: Pick<SubmissionParts, 'self' | 'loop'>,
   document: JobDocument,
 ): ApiRefused | undefined {

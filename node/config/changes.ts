@@ -31,7 +31,7 @@ const liveKeys = new Set([
 ])
 
 /** Returns whether a reload applies a new value of `section.key`. */
-export function countsAtOnce(path: string): boolean {
+export function isReloadable(path: string): boolean {
   return liveSections.has(path.split('.', 1)[0]!) || liveKeys.has(path)
 }
 
@@ -47,8 +47,8 @@ export function configChanges(before: string, after: string): ConfigChanges {
   const keys = [...new Set([...old.keys(), ...now.keys()])].toSorted()
   const changed = keys.filter((key) => old.get(key) !== now.get(key))
   return {
-    live: changed.filter(countsAtOnce),
-    restart: changed.filter((key) => !countsAtOnce(key)),
+    live: changed.filter(isReloadable),
+    restart: changed.filter((key) => !isReloadable(key)),
   }
 }
 

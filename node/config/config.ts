@@ -22,16 +22,16 @@ import type { GuestRules } from '../../protocol/rules/market/guests.ts'
 import type { HostPrices } from '../../protocol/rules/market/prices.ts'
 import { codeOf, messageOf, Problem } from '../system/failure.ts'
 import { buildBilling } from './billing.ts'
-import { buildConsole, consoleFaults, type ConsoleConfig } from './console.ts'
+import { buildConsole, consoleIssues, type ConsoleConfig } from './console.ts'
 import { describe, isTable, type ListenAddress, type Machine } from './fields.ts'
 import { buildPolling, type Polling } from './polling.ts'
-import { buildGuests, buildPrices, priceFaults } from './prices.ts'
-import { buildQueues, queueFaults } from './queues.ts'
+import { buildGuests, buildPrices, priceIssues } from './prices.ts'
+import { buildQueues, queueIssues } from './queues.ts'
 import { buildScheduler, schedulerKeys, schedulerKinds, type SchedulerConfig } from './scheduler.ts'
 import { schemaFor, sections, type ConfigRead } from './schema.ts'
 import { tomlLines } from './toml-lines.ts'
 import { openedBefore, parseTree } from './toml.ts'
-import { buildUsers, projectFaults } from './users.ts'
+import { buildUsers, projectIssues } from './users.ts'
 
 export const configFileName = 'gridnode.toml'
 
@@ -138,7 +138,7 @@ export interface Config {
   }
 }
 
-export interface ConfigFault {
+export interface ConfigIssue {
   /** 1-based. */
   readonly line: number
   /** Key path, such as `market.window`; empty for a TOML syntax error. */
@@ -149,9 +149,9 @@ export interface ConfigFault {
 const issuesShownMax = 20
 
 export class ConfigProblem extends Problem {
-  readonly faults: readonly ConfigFault[]
+  readonly faults: readonly ConfigIssue[]
 
-  constructor(file: string, issues: readonly ConfigFault[]) {
+  constructor(file: string, issues: readonly ConfigIssue[]) {
     const lines = issues
       .slice(0, issuesShownMax)
       .map(
@@ -227,7 +227,7 @@ export function parseConfig(text: string, file: string, machine: Machine): Confi
   const lines = tomlLines(text)
   const kind = isTable(tree['scheduler']) ? tree['scheduler']['kind'] : undefined
   const schema = schemaFor(kind, machine)
-  const issues: ConfigFault[] = []
+  const issues: ConfigIssue[] = []
   const addIssue = (path: readonly string[], message: string): void => {
     issues.push({ line: lines.lineOf(path), key: path.join('.'), message })
   }
@@ -334,10 +334,10 @@ function* contradictions(read: ConfigRead): Iterable<readonly [readonly string[]
       'must list at least one account, because accounts.map uses the pool',
     ]
   }
-  yield* consoleFaults(read)
-  yield* queueFaults(read)
-  yield* priceFaults(read)
-  yield* projectFaults(read)
+  yield* consoleIssues(read)
+  yield* queueIssues(read)
+  yield* priceIssues(read)
+  yield* projectIssues(read)
   for (const [site] of read.credit.limits) {
     if (site !== read.site.name) continue
     yield [

@@ -3,7 +3,7 @@
 
 import * as v from 'valibot'
 import { ok, refuse } from '../../protocol/base/outcome.ts'
-import { key, openKey, type ListenAddress } from './fields.ts'
+import { key, optionalKey, type ListenAddress } from './fields.ts'
 import * as fields from './fields.ts'
 
 const daySeconds = 86_400
@@ -35,7 +35,7 @@ const origins = fields.lines('origins such as "https://portal.uni.example"', (te
 )
 
 export const consoleSchema = v.object({
-  socket_mode: openKey(
+  socket_mode: optionalKey(
     'File mode of console.sock. "0660" also grants access to the group of the data directory\'s ' +
       'owner, so that a web server can connect without access to node.sock.',
     fields.socketMode(),
@@ -86,7 +86,7 @@ export function buildConsole(
   return { ...read, socketMode: socketMode ?? apiMode, staySeconds: stay }
 }
 
-export function* consoleFaults({
+export function* consoleIssues({
   console: { listen, url },
 }: {
   readonly console: ConsoleRead

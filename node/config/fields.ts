@@ -35,7 +35,7 @@ export interface KeyNotes {
 type MoreNotes = Pick<KeyNotes, 'otherwise' | 'example'>
 
 /** Defines a required key, or a section whose keys the administrator chooses. */
-export function wanted<T>(description: string, value: Field<T>, notes: MoreNotes = {}): Field<T> {
+export function requiredKey<T>(description: string, value: Field<T>, notes: MoreNotes = {}): Field<T> {
   return v.pipe(value, v.metadata({ means: description, ...notes })) as Field<T>
 }
 
@@ -46,16 +46,16 @@ export function key<T>(
   defaultValue: NonNullable<unknown>,
   notes: MoreNotes = {},
 ): Field<T> {
-  return v.optional(wanted(description, value, notes), defaultValue) as Field<T>
+  return v.optional(requiredKey(description, value, notes), defaultValue) as Field<T>
 }
 
 /** Defines an optional key without a default. */
-export function openKey<T>(
+export function optionalKey<T>(
   description: string,
   value: Field<T>,
   notes: Required<MoreNotes>,
 ): Field<T | undefined> {
-  return v.optional(wanted(description, value, notes)) as Field<T | undefined>
+  return v.optional(requiredKey(description, value, notes)) as Field<T | undefined>
 }
 
 /** Defines a value type. `parse` returns undefined if `input` does not match `expected`. */
@@ -114,7 +114,7 @@ export function siteName(): Field<SiteName> {
 }
 
 /** A site name, or '' for none. */
-export function siteOrNobody(): Field<SiteName | ''> {
+export function siteNameOrNone(): Field<SiteName | ''> {
   return field('a site name such as "c.example", or "" for none', (input) =>
     input === '' ? '' : typeof input === 'string' ? parseSiteName(input) : undefined,
   )

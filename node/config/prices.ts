@@ -9,14 +9,14 @@ import { unshape } from '../../protocol/base/shape.ts'
 import { formatBytes, microcreditsMax, type Microcredits } from '../../protocol/base/units.ts'
 import type { GuestRules } from '../../protocol/rules/market/guests.ts'
 import {
-  otherwiseName,
+  defaultRowName,
   priceLimits,
   priceNamePattern,
   type HostPriceRow,
   type HostPrices,
 } from '../../protocol/rules/market/prices.ts'
 import * as fields from './fields.ts'
-import { key, openKey, wanted } from './fields.ts'
+import { key, optionalKey, requiredKey } from './fields.ts'
 import { buildZone, hoursField, type ZoneRead } from './queues.ts'
 import type { SchedulerKind } from './scheduler.ts'
 
@@ -49,47 +49,47 @@ export const priceSchema = v.strictObject({
     false,
   ),
   homes: key('Sites to whose jobs this price applies.', homes, [], { otherwise: 'all sites' }),
-  gpus: openKey(
+  gpus: optionalKey(
     'Restricts this price to tasks with GPUs (true) or without GPUs (false).',
     fields.flag(),
     { otherwise: 'both', example: 'true' },
   ),
-  memory_min: openKey(
+  memory_min: optionalKey(
     'Restricts this price to tasks that request at least this much memory.',
     fields.bytes({ min: mebibyte, max: 2 ** 52 }),
     { otherwise: 'any', example: '"256GiB"' },
   ),
-  cores_min: openKey(
+  cores_min: optionalKey(
     'Restricts this price to tasks that request at least this many cores.',
     fields.integer({ min: 1, max: 65_536 }),
     { otherwise: 'any', example: '32' },
   ),
-  walltime_max: openKey(
+  walltime_max: optionalKey(
     'Restricts this price to tasks that request at most this walltime.',
     fields.seconds({ min: 1, max: yearSeconds }),
     { otherwise: 'any', example: '"1h"' },
   ),
-  queue: openKey(
+  queue: optionalKey(
     'Queue of the local scheduler in which tasks at this price run. The price then applies ' +
       'only to tasks that fit on a node of that queue. Not supported with the embedded executor ' +
       'or HTCondor.',
     fields.text('a queue name', /^[A-Za-z0-9._@-]{1,64}$/),
     { otherwise: 'the queue used for tasks priced by [tariff]', example: '"bigmem"' },
   ),
-  task: openKey('Fixed price per task started.', amount(), { ...asTariff, example: '"0 cr"' }),
-  core_hour: openKey('Price per core-hour.', amount(), {
+  task: optionalKey('Fixed price per task started.', amount(), { ...asTariff, example: '"0 cr"' }),
+  core_hour: optionalKey('Price per core-hour.', amount(), {
     ...asTariff,
     example: '"1 cr"',
   }),
-  gib_hour: openKey('Price per GiB-hour of memory.', amount(), {
+  gib_hour: optionalKey('Price per GiB-hour of memory.', amount(), {
     ...asTariff,
     example: '"0 cr"',
   }),
-  gpu_hour: openKey('Price per GPU-hour.', amount(), {
+  gpu_hour: optionalKey('Price per GPU-hour.', amount(), {
     ...asTariff,
     example: '"12 cr"',
   }),
-  load_factor_max: openKey(
+  load_factor_max: optionalKey(
     'Factor by which these prices are multiplied at full load.',
     fields.permille({ min: 1_000, max: 1_000_000 }),
     { ...asTariff, example: '1' },
@@ -103,7 +103,7 @@ export const priceSchema = v.strictObject({
 const namesRead = 1_000
 
 export const priceSections = {
-  price: wanted(
+  price: requiredKey(
     'Price list: prices for specific hours, sites or tasks, each defined in a [price.NAME] ' +
       'section. The first matching section in the file applies. If none matches, [tariff] ' +
       'applies.',
@@ -202,10 +202,10 @@ const withoutQueues: Partial<Record<SchedulerKind, string>> = {
 }
 
 /** Yields the price list errors that the schemas of individual keys cannot detect. */
-export function* priceFaults(read: PricesRead): Iterable<readonly [readonly string[], string]> {
+export function* priceIssues(read: PricesRead): Iterable<readonly [readonly string[], string]> {
   const { rows, hoursPerRow, homesPerRow, bytes } = priceLimits
   for (const [name, row] of read.price) {
-    if (name === otherwiseName) {
+    if (name === defaultRowName) {
       yield [['price', name], 'this name is reserved for [tariff]; choose another']
     }
     if (row.whole_walltime && row.hours.length === 0) {

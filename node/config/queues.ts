@@ -7,7 +7,7 @@ import { parseHoursParts, type HoursPart } from '../../protocol/rules/jobs/hours
 import type { QueueRule, QueueRules } from '../../protocol/rules/jobs/queue.ts'
 import { projectPattern, userPattern } from '../../protocol/rules/jobs/users/account-map.ts'
 import * as fields from './fields.ts'
-import { key, openKey, wanted } from './fields.ts'
+import { key, optionalKey, requiredKey } from './fields.ts'
 import { parseOffset, zoneNamed, type NamedZone } from './time-zone.ts'
 
 const yearSeconds = 366 * 86_400
@@ -68,7 +68,7 @@ export const queueSchema = v.strictObject({
   tasks_per_user: count('Maximum number of tasks placed at one time per user.', 10_000_000),
   tasks_per_job: count('Maximum number of tasks placed at one time per job.', 10_000_000),
   cores_per_task: count('Maximum number of cores per task.', 65_536),
-  walltime: openKey('Maximum walltime of a task.', fields.seconds({ min: 1, max: yearSeconds }), {
+  walltime: optionalKey('Maximum walltime of a task.', fields.seconds({ min: 1, max: yearSeconds }), {
     otherwise: 'no limit',
     example: '"12h"',
   }),
@@ -115,7 +115,7 @@ export const queuesSections = {
       fields.seconds({ min: 1, max: yearSeconds }),
       '10m',
     ),
-    utc_offset: openKey(
+    utc_offset: optionalKey(
       'Fixed UTC offset for all hours, without daylight saving time. Overrides site.time_zone.',
       fields.textAs('an offset such as "+01:00" (use site.time_zone for a zone name)', parseOffset),
       { otherwise: 'as in site.time_zone', example: '"+00:00"' },
@@ -135,7 +135,7 @@ export const queuesSections = {
       { example: 'ada = 500' },
     ),
   }),
-  queue: wanted(
+  queue: requiredKey(
     "Queues for this site's own jobs, each defined in a [queue.NAME] section. If there are " +
       'none, all jobs have equal priority and are placed in submission order.',
     fields.tableOf(
@@ -184,7 +184,7 @@ export function buildQueues({ site, queues, queue }: QueuesRead): QueueRules | u
 }
 
 /** Yields an error if the default queue is not defined. */
-export function* queueFaults({
+export function* queueIssues({
   queues,
   queue,
 }: QueuesRead): Iterable<readonly [readonly string[], string]> {

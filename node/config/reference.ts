@@ -2,7 +2,7 @@
 // schemas that parse the config. `gridnode help config` prints it.
 
 import * as v from 'valibot'
-import { countsAtOnce } from './changes.ts'
+import { isReloadable } from './changes.ts'
 import type { KeyNotes, Machine } from './fields.ts'
 import { priceSchema } from './prices.ts'
 import { queueSchema } from './queues.ts'
@@ -74,7 +74,7 @@ function keyOf(section: string, name: string, schema: v.GenericSchema): ConfigKe
     ...(v.getMetadata(wrapped) as unknown as KeyNotes),
     section,
     name,
-    live: countsAtOnce(`${section}.${name}`),
+    live: isReloadable(`${section}.${name}`),
     byDefault: byDefault === undefined ? undefined : JSON.stringify(byDefault),
   }
 }

@@ -8,7 +8,7 @@ import type { HtcondorConfig } from '../scheduler/htcondor/driver.ts'
 import type { LsfConfig } from '../scheduler/lsf/driver.ts'
 import type { PbsConfig } from '../scheduler/pbs/driver.ts'
 import * as fields from './fields.ts'
-import { key, openKey, wanted, type Machine } from './fields.ts'
+import { key, optionalKey, requiredKey, type Machine } from './fields.ts'
 import { pollingKeys } from './polling.ts'
 
 /** Runs jobs on this machine. */
@@ -76,7 +76,7 @@ const tebibyte = 2 ** 40
 const kindDescription =
   'Batch scheduler that runs the jobs. "embedded" runs them directly on this machine.'
 const shared = {
-  kind: wanted(kindDescription, fields.word(...schedulerKinds)),
+  kind: requiredKey(kindDescription, fields.word(...schedulerKinds)),
   draining: key(
     'If true, the site finishes its current tasks and accepts no new ones, not even from its ' +
       'own users.',
@@ -146,7 +146,7 @@ export function embeddedSchema(machine: Machine) {
       fields.integer({ min: 64, max: 2 ** 30 }),
       65_536,
     ),
-    file_max: openKey(
+    file_max: optionalKey(
       'Maximum size of a file written by a task.',
       fields.bytes({ min: 2 ** 20, max: 1_024 * tebibyte }),
       { otherwise: 'half of the disk size', example: '"100GiB"' },
@@ -165,11 +165,11 @@ const schedulerDefault = "determined by the scheduler's commands"
 const queueDescription =
   'Queue for tasks that do not specify one. For grid-engine and lsf this may be a ' +
   'comma-separated list; each task is submitted to the queues whose limits allow it.'
-const queue = openKey(queueDescription, name('a queue name'), {
+const queue = optionalKey(queueDescription, name('a queue name'), {
   otherwise: "the scheduler's default",
   example: '"all.q"',
 })
-const severalQueues = openKey(
+const severalQueues = optionalKey(
   queueDescription,
   fields.text(
     'a queue name, or a list such as "short.q,long.q"',
@@ -184,11 +184,11 @@ const licenses = key(
   [],
 )
 const port = (variable: string, example: string) =>
-  openKey(variable, fields.integer({ min: 1, max: 65_535 }), {
+  optionalKey(variable, fields.integer({ min: 1, max: 65_535 }), {
     otherwise: schedulerDefault,
     example,
   })
-const conf = openKey(
+const conf = optionalKey(
   "Location of the scheduler's configuration: SLURM_CONF for slurm, the directory of lsf.conf " +
     'for lsf, CONDOR_CONFIG for htcondor.',
   fields.absolutePath(),
@@ -200,7 +200,7 @@ const argumentsDescription =
 
 const batch = {
   ...shared,
-  bin: openKey("Directory that contains the scheduler's commands.", fields.absolutePath(), {
+  bin: optionalKey("Directory that contains the scheduler's commands.", fields.absolutePath(), {
     otherwise: 'searched in PATH',
     example: '"/usr/bin"',
   }),
@@ -232,7 +232,7 @@ const partitions = /^[A-Za-z0-9][A-Za-z0-9_.-]{0,63}(,[A-Za-z0-9][A-Za-z0-9_.-]{
 const slurmSchema = v.object({
   ...batch,
   conf,
-  partition: openKey(
+  partition: optionalKey(
     'Partition to which tasks are submitted. With a comma-separated list, each task is ' +
       'submitted to the partitions whose limits allow it.',
     fields.text('partition names such as "short,long"', partitions),
@@ -247,27 +247,27 @@ const complex = name('a complex name')
 const gridEngineSchema = v.object({
   ...batch,
   queue: severalQueues,
-  root: openKey('Value of SGE_ROOT.', fields.absolutePath(), {
+  root: optionalKey('Value of SGE_ROOT.', fields.absolutePath(), {
     otherwise: schedulerDefault,
     example: '"/var/lib/gridengine"',
   }),
-  cell: openKey('Value of SGE_CELL.', name('a cell name'), {
+  cell: optionalKey('Value of SGE_CELL.', name('a cell name'), {
     otherwise: schedulerDefault,
     example: '"default"',
   }),
   qmaster_port: port('Value of SGE_QMASTER_PORT.', '6444'),
   execd_port: port('Value of SGE_EXECD_PORT.', '6445'),
-  parallel_environment: openKey(
+  parallel_environment: optionalKey(
     'Parallel environment for multi-core tasks. It must use $pe_slots, which allocates all ' +
       'slots of a task on one host.',
     name('the name of a parallel environment'),
     { otherwise: 'none, which limits tasks to one core', example: '"smp"' },
   ),
-  memory_complex: openKey('Complex used to request memory.', complex, {
+  memory_complex: optionalKey('Complex used to request memory.', complex, {
     otherwise: 'none',
     example: '"h_vmem"',
   }),
-  gpu_complex: openKey('Complex used to request GPUs.', complex, {
+  gpu_complex: optionalKey('Complex used to request GPUs.', complex, {
     otherwise: 'none',
     example: '"gpu"',
   }),
@@ -284,7 +284,7 @@ const pbsSchema = v.object({
   queue,
   gpus,
   licences: licenses,
-  server: openKey('Name of the PBS server.', name('a server name'), {
+  server: optionalKey('Name of the PBS server.', name('a server name'), {
     otherwise: 'the default server',
     example: '"pbs.example"',
   }),

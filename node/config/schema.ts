@@ -17,7 +17,7 @@ import {
 import { billingSchema } from './billing.ts'
 import { consoleSchema } from './console.ts'
 import * as fields from './fields.ts'
-import { key, openKey, wanted, type Machine } from './fields.ts'
+import { key, optionalKey, requiredKey, type Machine } from './fields.ts'
 import { notifySchema } from './notify.ts'
 import { guestsSection, priceSections } from './prices.ts'
 import { queuesSections, timeZoneKey } from './queues.ts'
@@ -91,7 +91,7 @@ const bySite = {
  */
 export const sections = {
   site: v.object({
-    name: wanted(
+    name: requiredKey(
       'Name of this site in the federation. It is part of everything that the site signs, and ' +
         'cannot be changed.',
       fields.siteName(),
@@ -99,7 +99,7 @@ export const sections = {
     time_zone: timeZoneKey,
   }),
   network: v.object({
-    listen: wanted(
+    listen: requiredKey(
       'Addresses on which the daemon accepts connections from other sites, as multiaddrs.',
       fields.addresses('listen'),
     ),
@@ -189,7 +189,7 @@ export const sections = {
     arbiter: key(
       'Contract term: site whose ruling resolves a dispute. Without an arbiter, a dispute can ' +
         'be resolved only by agreement of both sites.',
-      fields.siteOrNobody(),
+      fields.siteNameOrNone(),
       '',
     ),
     shortlist: key(
@@ -299,7 +299,7 @@ export const sections = {
       64,
     ),
   }),
-  attributes: wanted(
+  attributes: requiredKey(
     'Attributes that this site advertises, for use in requirements such as arch == "x86_64". ' +
       'Expressions recognize os, os_version, arch, cpu_model, interconnect and software_NAME. ' +
       'Set sandbox and connectivity_out if the scheduler isolates tasks in ways that the daemon ' +
@@ -324,7 +324,7 @@ export const sections = {
       fields.lines('rules HOME USER PROJECT = ACCOUNT', parseMapRule),
       [],
     ),
-    shared: openKey(
+    shared: optionalKey(
       "Whether tasks may run under the daemon's account without a sandbox, where they can read " +
         "the site's keys and other tasks' files. If false, such a site accepts no guest jobs, " +
         'and no jobs at all if its socket is shared. scheduler.sandbox = "none" implies true. ' +
@@ -344,7 +344,7 @@ export const sections = {
       ['* * = *'],
     ),
   }),
-  operators: wanted(
+  operators: requiredKey(
     'Names and user keys of the operators, who may control all jobs of this site from any site ' +
       '(--operator).',
     fields.tableOf(

@@ -8,7 +8,7 @@ import { configKeys, kindsText, wrapped, type ConfigKey } from './reference.ts'
 import type { SchedulerKind } from './scheduler.ts'
 import { machineTimeZone } from './time-zone.ts'
 
-export interface ConfigChoices {
+export interface InitialConfig {
   readonly site: string
   readonly listen: readonly string[]
   readonly scheduler: SchedulerKind
@@ -19,7 +19,7 @@ export interface ConfigChoices {
   readonly set?: Readonly<Record<string, string>>
 }
 
-export function configText(initial: ConfigChoices, machine: Machine): string {
+export function configText(initial: InitialConfig, machine: Machine): string {
   const cores = initial.cores ?? machine.cores
   const memory = `${Math.floor((initial.memoryBytes ?? machine.memoryBytes) / 2 ** 20)}MiB`
   const chosen = new Map([

@@ -6,23 +6,23 @@ import { ok, refuse } from '../../protocol/base/outcome.ts'
 import { microcredits, microcreditsMax, type Microcredits } from '../../protocol/base/units.ts'
 import { projectPattern } from '../../protocol/rules/jobs/users/account-map.ts'
 import {
-  parseGets,
+  parseAllowanceAmount,
   type Allowance,
   type Project,
   type UsersRules,
 } from '../../protocol/rules/jobs/users/allowance.ts'
 import { userPattern } from '../../protocol/rules/jobs/users/user-note.ts'
 import * as fields from './fields.ts'
-import { key, openKey, wanted } from './fields.ts'
+import { key, optionalKey, requiredKey } from './fields.ts'
 
 /** Group names from a directory service may contain spaces, `@` and `\`. */
 const memberPattern = /^([A-Za-z0-9._-]{1,64}(@[a-z0-9.-]{1,253})?|%(?! )[^\p{Cc}:]{1,320}(?<! ))$/u
 
 const allowance = {
-  gets: openKey(
+  gets: optionalKey(
     'Allowance per period, such as "100 cr a month"; the period may also be "a quarter" or "a ' +
       'year". Jobs that run at this site are free, unless `people.own_work` is set.',
-    fields.textAs('an amount and a period, such as "100 cr a month"', parseGets),
+    fields.textAs('an amount and a period, such as "100 cr a month"', parseAllowanceAmount),
     { otherwise: 'no limit', example: '"100 cr a month"' },
   ),
   beyond: key(
@@ -32,7 +32,7 @@ const allowance = {
     fields.word('stop', 'slow', 'warn'),
     'stop',
   ),
-  over: openKey(
+  over: optionalKey(
     'Amount by which the allowance may be exceeded with beyond = "slow".',
     fields.credits(microcreditsMax),
     {
@@ -52,7 +52,7 @@ const ownWork = key(
 
 export const userSchema = v.strictObject(allowance)
 export const projectSchema = v.strictObject({
-  of: openKey(
+  of: optionalKey(
     "Authority that owns the project. It defines the project's members and grants this site " +
       'slices of the allowance.',
     fields.siteName(),
@@ -69,7 +69,7 @@ export const projectSchema = v.strictObject({
     [],
   ),
   ...allowance,
-  each: openKey(
+  each: optionalKey(
     'Maximum amount that one user may spend per period.',
     fields.credits(microcreditsMax),
     {
@@ -81,7 +81,7 @@ export const projectSchema = v.strictObject({
 
 export const usersSections = {
   people: v.object({ ...allowance, own_work: ownWork }),
-  person: wanted(
+  person: requiredKey(
     'Allowances of individual users, each defined in a [person.NAME] section. They override ' +
       '[people].',
     fields.tableOf(
@@ -94,7 +94,7 @@ export const usersSections = {
       fields.section('person.NAME', userSchema),
     ),
   ),
-  project: wanted(
+  project: requiredKey(
     'Projects to which jobs can be charged, each defined in a [project.NAME] section. Any ' +
       'other project name in a job is only a label. Names are case-insensitive.',
     fields.tableOf(
@@ -153,7 +153,7 @@ export function buildUsers({ people, person, project }: UsersRead): UsersRules |
  * Yields errors in shared projects. A slice is a fixed amount granted by the authority, so a shared
  * allowance is always a hard limit.
  */
-export function* projectFaults({
+export function* projectIssues({
   project,
 }: UsersRead): Iterable<readonly [readonly string[], string]> {
   for (const [name, read] of project) {

@@ -9,7 +9,7 @@ import type { IncomingMessage } from 'node:http'
 import { isIPv4, isIPv6 } from 'node:net'
 import { join } from 'node:path'
 import { ok, refuse } from '../../protocol/base/outcome.ts'
-import { actNoter } from '../api/admin-log.ts'
+import { adminLogger } from '../api/admin-log.ts'
 import { endpoints } from '../api/endpoints/table.ts'
 import type { Services } from '../api/services.ts'
 import type { Config } from '../config/config.ts'
@@ -55,7 +55,7 @@ export async function openConsole(
     logger,
     gate: gateOf(node.logins, openPages(frames), url),
     bounds: { connectionsMax: config.limits.consoleConnectionsMax, requestMs: uploadMs },
-    logAction: actNoter(node),
+    logAction: adminLogger(node),
   }
   const open = async (name: string, starting: Promise<ApiServer>): Promise<void> => {
     const server = await starting.catch((error: unknown) => {

@@ -46,7 +46,7 @@ function checkpointOwner(job: string, task: number): string {
 /**
  * Returns the number of missing input chunks. If none is missing, retains the inputs for the job.
  */
-export async function keepInputs(store: ChunkStore, job: string, inputs: Hash): Promise<number> {
+export async function retainInputs(store: ChunkStore, job: string, inputs: Hash): Promise<number> {
   const { manifest, packing } = await loadPackedTree(store, inputs)
   const chunks = chunksOf(manifest)
   const missing = await store.missing(chunks)
@@ -55,7 +55,7 @@ export async function keepInputs(store: ChunkStore, job: string, inputs: Hash): 
 }
 
 /** Fetches the results or the checkpoint of a task and reports the outcome as an event. */
-export async function takeResult(
+export async function fetchResult(
   parts: HomeParts,
   effect: TakeResult,
   signal: AbortSignal,

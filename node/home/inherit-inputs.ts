@@ -6,14 +6,14 @@ import { posix } from 'node:path'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import { parseHash, type Hash } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
-import { newlyLeft, withLeft, type Left } from '../../protocol/machine/home/inherited-inputs.ts'
+import { newParentOutputs, withParentOutputs, type ParentOutput } from '../../protocol/machine/home/inherited-inputs.ts'
 import { documentNow } from '../../protocol/machine/model/current-job.ts'
 import type { Effect } from '../../protocol/machine/model/effects.ts'
 import { openInheritance, type Past } from '../../protocol/rules/jobs/inherit.ts'
 import {
   describeStageRefusal,
   packedSizeOf,
-  pathFault,
+  pathErrorOf,
   type Manifest,
   type ManifestFile,
 } from '../../protocol/rules/jobs/manifest.ts'
@@ -37,7 +37,7 @@ const allFiles = parseOutputPatterns(['**'])
 /** Number of parent trees cached in memory. The tasks of an array share their input trees. */
 const cachedTreesMax = 8
 
-export async function layInputs(
+export async function mergeInputs(
   { loop, store, logger }: HomeParts,
   { job, wish, tasks }: LayInputs,
   signal: AbortSignal,
@@ -48,7 +48,7 @@ export async function layInputs(
   const known = view.get('inherited', job)
   // The current inputs are merged like the outputs of one more parent.
   const previous = known?.inputs && known.from.length > 0 ? known.inputs.tree : undefined
-  const left = newlyLeft(view, job)
+  const left = newParentOutputs(view, job)
   const ids = { job, wish, tasks }
   try {
     const trees = openTreeCache(store)
@@ -84,7 +84,7 @@ export async function layInputs(
     const { manifest, past } = merged.value
     const tree = await storeTree(store, manifest, inputsOwner(job))
     const inputs = { tree, bytes: packedSizeOf(manifest) }
-    const from = withLeft(previous === undefined ? [] : (known?.from ?? []), left)
+    const from = withParentOutputs(previous === undefined ? [] : (known?.from ?? []), left)
     loop.push({ kind: 'inputsLaid', ...ids, inputs, past, from })
   } catch (error) {
     if (signal.aborted) return
@@ -97,7 +97,7 @@ export async function layInputs(
 
 function inheritedFrom(
   tables: HomeParts['loop']['tables'],
-  { job }: Left,
+  { job }: ParentOutput,
 ): { readonly outputs: readonly OutputPattern[]; readonly past: Past } {
   const document = get(tables, 'jobNotes', job)?.document
   // The results of such a job omit unchanged inputs, so a missing file was not necessarily deleted.
@@ -115,7 +115,7 @@ function inheritedFrom(
 async function withStreams(
   store: ChunkStore,
   tables: HomeParts['loop']['tables'],
-  { job, task, site, left }: Left,
+  { job, task, site, left }: ParentOutput,
 ): Promise<Manifest> {
   const { manifest } = await loadTree(store, left)
   const document = get(tables, 'jobNotes', job)?.document
@@ -125,7 +125,7 @@ async function withStreams(
   const pathOf = (pattern: string): string => {
     const path = posix.normalize(expandPattern(facts, { task, site }, pattern))
     const inside = path.startsWith(`${root}/`) ? path.slice(root.length + 1) : path
-    return pathFault(inside) === undefined ? inside : ''
+    return pathErrorOf(inside) === undefined ? inside : ''
   }
   const out = pathOf(streams.out)
   const error = streams.join === 1 || streams.error === streams.out ? out : pathOf(streams.error)

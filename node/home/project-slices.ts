@@ -8,7 +8,7 @@ import { allowanceFor } from '../../protocol/machine/home/users/allowances.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
 import type { Period } from '../../protocol/rules/jobs/users/allowance.ts'
 import { configuredName } from '../../protocol/rules/jobs/users/project-name.ts'
-import { mostOf, usersAt } from '../../protocol/rules/jobs/users/slices.ts'
+import { periodLimitOf, usersAt } from '../../protocol/rules/jobs/users/slices.ts'
 import type { Loop } from '../loop/loop.ts'
 import { viewOf } from '../loop/tables.ts'
 import type { Watchers } from '../loop/watchers.ts'
@@ -16,15 +16,15 @@ import type { Network } from '../net/interface.ts'
 import { openRate } from '../net/rate.ts'
 import { clock } from '../system/clock.ts'
 import type { Logger } from '../system/logger.ts'
-import { wantedFor } from './slice-demand.ts'
+import { sliceDemand } from './slice-demand.ts'
 import {
-  answerTo,
-  askAboutProject,
-  readProjectQuestion,
-  type ProjectQuestion,
+  encodeProjectResponse,
+  queryProject,
+  parseProjectRequest,
+  type ProjectRequest,
   type ProjectResponse,
 } from './slice-request.ts'
-import { readUsageReport, usageMark, usageReporter, usageTaken } from './usage-reports.ts'
+import { readUsageReport, usagePrefix, usageReporter, usageAcknowledged } from './usage-reports.ts'
 
 /** Interval at which the site checks whether a request is due. */
 const pollMs = 5_000
@@ -59,7 +59,7 @@ export function openProjectSlices(parts: ProjectSlicesParts): ProjectSlices {
       return
     // Set before the computation, so that the next poll does not start a second one.
     checkedAt.set(project, clock.monotonicMs())
-    const wanted = await wantedFor(self().site, loop.tables, project, lastRequested.get(project))
+    const wanted = await sliceDemand(self().site, loop.tables, project, lastRequested.get(project))
     if (wanted === 0n) {
       checkedAt.delete(project)
       lastRequested.delete(project)
@@ -85,7 +85,7 @@ export function openProjectSlices(parts: ProjectSlicesParts): ProjectSlices {
   ): Promise<void> => {
     const request = (payload: string): Promise<string> =>
       network.request(of, payload, { timeoutMs: requestMs })
-    const response = await askAboutProject(request, { project, wanted })
+    const response = await queryProject(request, { project, wanted })
     const { known, people, each, most, slow } = response
     if (known === 0) throw new Error('the authority has no such project')
     loop.push({
@@ -119,7 +119,7 @@ export function openProjectSlices(parts: ProjectSlicesParts): ProjectSlices {
 
   const grant = async (
     from: SiteName,
-    { project: named, wanted }: ProjectQuestion,
+    { project: named, wanted }: ProjectRequest,
   ): Promise<ProjectResponse> => {
     const project = configuredName(self().people, named) ?? named
     const rules = self().people?.projects.get(project)
@@ -142,21 +142,21 @@ export function openProjectSlices(parts: ProjectSlicesParts): ProjectSlices {
       known: 1,
       people: users,
       ...(each !== undefined && allowance && { each: { amount: each, period: allowance.period } }),
-      ...(allowance && { most: mostOf(allowance) }),
+      ...(allowance && { most: periodLimitOf(allowance) }),
       ...(isSlow && { slow: 1 }),
     }
   }
 
   return {
     async answer(from, payload) {
-      if (payload.startsWith(usageMark)) {
+      if (payload.startsWith(usagePrefix)) {
         const usage = rate.allow(from) ? readUsageReport(payload) : undefined
         if (usage) loop.push({ kind: 'usageReported', home: from, usage })
-        return usage ? usageTaken : ''
+        return usage ? usageAcknowledged : ''
       }
-      const read = readProjectQuestion(payload)
+      const read = parseProjectRequest(payload)
       if (!read || !rate.allow(from)) return ''
-      return answerTo(payload, await grant(from, read))
+      return encodeProjectResponse(payload, await grant(from, read))
     },
     stop: () => timer.stop(),
   }

@@ -5,7 +5,7 @@ import type { SiteName } from '../../protocol/base/ids.ts'
 import { rangesSize } from '../../protocol/base/ranges.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
 import { cheapestTask, offersUnpaid } from '../../protocol/machine/home/prices/unfunded-task.ts'
-import { withoutResting } from '../../protocol/machine/home/users/allocations.ts'
+import { withoutSuspended } from '../../protocol/machine/home/users/allocations.ts'
 import { documentNow } from '../../protocol/machine/model/current-job.ts'
 import { needsOf } from '../../protocol/rules/jobs/needs.ts'
 import { isSameProject } from '../../protocol/rules/jobs/users/project-name.ts'
@@ -22,7 +22,7 @@ const jobsPerBatch = 200
  * otherwise 0. `requested` is the amount of the last request. If that yielded no slice, the
  * authority does not have that much, so the next cheaper task is used.
  */
-export async function wantedFor(
+export async function sliceDemand(
   here: SiteName,
   tables: Tables,
   project: string,
@@ -36,7 +36,7 @@ export async function wantedFor(
       (grant) =>
         grant.grantee === here && isSameProject(grant.name, project) && grant.untilEpochMs > now,
     )
-  const own = withoutResting(view, known)
+  const own = withoutSuspended(view, known)
   const free = own.reduce<bigint>((max, grant) => (freeOf(grant) > max ? freeOf(grant) : max), 0n)
   const left = own.reduce((sum, grant) => sum + freeOf(grant), 0n)
   const all = own.reduce((sum, { amount }) => sum + amount, 0n)

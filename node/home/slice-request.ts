@@ -15,7 +15,7 @@ import {
 } from '../../protocol/base/shape.ts'
 import { projectPattern } from '../../protocol/rules/jobs/users/account-map.ts'
 import { userPattern } from '../../protocol/rules/jobs/users/user-note.ts'
-import { usageMark } from './usage-reports.ts'
+import { usagePrefix } from './usage-reports.ts'
 
 /**
  * Request prefixes. Older homes reject a response that contains more than the user list; they use
@@ -44,15 +44,15 @@ const responseShape = openRecord({
   most: optional(amount()),
   slow: optional(integer({ min: 1, max: 1 })),
 })
-export type ProjectQuestion = Shaped<typeof requestShape>
+export type ProjectRequest = Shaped<typeof requestShape>
 export type ProjectResponse = Shaped<typeof responseShape>
 
-export function isProjectQuestion(message: string): boolean {
-  return [prefixes.people, prefixes.all, usageMark].some((prefix) => message.startsWith(prefix))
+export function isProjectRequest(message: string): boolean {
+  return [prefixes.people, prefixes.all, usagePrefix].some((prefix) => message.startsWith(prefix))
 }
 
 /** Queries the authority about a project. `request` sends a payload to the authority. */
-export async function askAboutProject(
+export async function queryProject(
   request: (payload: string) => Promise<string>,
   { project, wanted }: { readonly project: string; readonly wanted: bigint },
 ): Promise<ProjectResponse> {
@@ -74,14 +74,14 @@ function parseResponse(message: string): ProjectResponse | undefined {
   return response.ok ? response.value : undefined
 }
 
-export function readProjectQuestion(message: string): ProjectQuestion | undefined {
+export function parseProjectRequest(message: string): ProjectRequest | undefined {
   const decoded = decode(message.slice(message.indexOf('\n') + 1), { bytesMax: 1_024 })
   const read = decoded.ok ? shaped(requestShape, decoded.value) : decoded
   return read.ok ? read.value : undefined
 }
 
 /** Encodes a response in the format that the requesting home supports. */
-export function answerTo(payload: string, response: ProjectResponse): string {
+export function encodeProjectResponse(payload: string, response: ProjectResponse): string {
   const { known, people } = response
   return encode(unshape(payload.startsWith(prefixes.all) ? response : { known, people }))
 }

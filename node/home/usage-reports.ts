@@ -26,9 +26,9 @@ import type { CoreTables } from '../../protocol/machine/model/tables.ts'
 import { projectPattern } from '../../protocol/rules/jobs/users/account-map.ts'
 import { projectKey } from '../../protocol/rules/jobs/users/project-name.ts'
 
-export const usageMark = 'gridnode/project-usage\n'
+export const usagePrefix = 'gridnode/project-usage\n'
 /** The authority's acknowledgment. Versions that do not support the request send something else. */
-export const usageTaken = 'taken'
+export const usageAcknowledged = 'taken'
 
 const countMax = { allocations: 200, stranded: 16, months: 8, users: 500 } as const
 const requestBytesMax = 1024 * 1024
@@ -61,7 +61,7 @@ const reportShape = openRecord({
 })
 
 export function readUsageReport(request: string): UsageReport | undefined {
-  const decoded = decode(request.slice(usageMark.length), { bytesMax: requestBytesMax })
+  const decoded = decode(request.slice(usagePrefix.length), { bytesMax: requestBytesMax })
   const read = decoded.ok ? shaped(reportShape, decoded.value) : decoded
   return read.ok ? read.value : undefined
 }
@@ -110,8 +110,8 @@ export function usageReporter(
           return
         }
         known.pausedUntilMs = nowMs + retryMs
-        const response = await request(authority, usageMark + textOf({ allocations, months }))
-        if (response !== usageTaken) return
+        const response = await request(authority, usagePrefix + textOf({ allocations, months }))
+        if (response !== usageAcknowledged) return
         known.pausedUntilMs = 0
         for (const one of [...allocations, ...months]) known.records.set(keyOf(one), textOf(one))
       }),

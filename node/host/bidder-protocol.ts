@@ -3,7 +3,7 @@
 // sees next to the call.
 
 import { clip } from '../../protocol/base/clip.ts'
-import type { BidderQuestion } from '../../protocol/machine/model/effects.ts'
+import type { BidderQuery } from '../../protocol/machine/model/effects.ts'
 import type { BidderResponse } from '../../protocol/machine/model/events.ts'
 
 const reasonBytesMax = 200
@@ -11,7 +11,7 @@ const factorPermilleMax = 1_000_000
 const responseKeys = new Set(['id', 'factor', 'row', 'refuse'])
 
 /** [BIDDER-1] Encodes a request. Amounts are strings, in microcredits. */
-export function questionLine(id: number, request: BidderQuestion): string {
+export function encodeBidderRequest(id: number, request: BidderQuery): string {
   return `${JSON.stringify({
     id,
     kind: request.home === '' ? 'offer' : 'call',
@@ -36,12 +36,12 @@ export function questionLine(id: number, request: BidderQuestion): string {
 }
 
 /** A parsed response. Without `id`, it does not identify its request. */
-export interface AnswerRead {
+export interface ParsedResponse {
   readonly id?: number
   readonly answer: BidderResponse
 }
 
-export function readAnswer(line: string): AnswerRead {
+export function parseBidderResponse(line: string): ParsedResponse {
   const value = parseJson(line)
   if (typeof value !== 'object' || value === null || Array.isArray(value)) {
     return { answer: invalid(`expected {"id":…}, got ${excerpt(line)}`) }

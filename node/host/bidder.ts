@@ -7,16 +7,16 @@
 
 import { accessSync, constants, statSync } from 'node:fs'
 import { clip } from '../../protocol/base/clip.ts'
-import type { BidderQuestion } from '../../protocol/machine/model/effects.ts'
+import type { BidderQuery } from '../../protocol/machine/model/effects.ts'
 import type { BidderResponse } from '../../protocol/machine/model/events.ts'
 import type { Loop } from '../loop/loop.ts'
 import { spawnPiped, type Piped } from '../scheduler/processes/exec.ts'
 import { clock, type Timer } from '../system/clock.ts'
 import type { Logger } from '../system/logger.ts'
-import { questionLine, readAnswer } from './bidder-protocol.ts'
+import { encodeBidderRequest, parseBidderResponse } from './bidder-protocol.ts'
 
 export interface Bidder {
-  ask(question: string, about: BidderQuestion): void
+  ask(question: string, about: BidderQuery): void
   /** Stops the running program and starts `program`, unless that is empty. */
   use(program: string): void
   stop(): void
@@ -123,7 +123,7 @@ export function openBidder(
   }
 
   const handleResponse = (one: Running, line: string): void => {
-    const { id, answer: response } = readAnswer(clip(line, lineBytesMax))
+    const { id, answer: response } = parseBidderResponse(clip(line, lineBytesMax))
     // Programs respond in order, so a response without an id belongs to the oldest request.
     const about = id ?? one.open.keys().next().value
     const question = about === undefined ? undefined : one.open.get(about)
@@ -156,7 +156,7 @@ export function openBidder(
       if (running.open.size >= pendingMax) return fail(question, 'too many requests are pending')
       running.open.set(++lastId, question)
       if (running.open.size === 1) watch(running)
-      running.piped.write(new TextEncoder().encode(questionLine(lastId, about)))
+      running.piped.write(new TextEncoder().encode(encodeBidderRequest(lastId, about)))
     },
     use,
     stop: () => close('the daemon is stopping'),
@@ -164,7 +164,7 @@ export function openBidder(
 }
 
 /** Returns the reason why the program cannot be configured, or undefined if it can. */
-export function whyNotRun(program: string, key = 'market.bidder'): string | undefined {
+export function checkProgram(program: string, key = 'market.bidder'): string | undefined {
   if (program === '') return undefined
   const mode = modeOf(program)
   if (mode === undefined) {

@@ -9,7 +9,7 @@ import { sha256Hex } from '../../protocol/base/crypto.ts'
 import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
 import type {
   ControlRefusal,
-  ControlVerb,
+  ControlAction,
   Driver,
   EndedTask,
   Observation,
@@ -204,7 +204,7 @@ class GuestCores {
   async control(
     tag: string,
     tasks: TaskSelection,
-    action: ControlVerb,
+    action: ControlAction,
     signal: AbortSignal,
   ): Promise<Outcome<undefined, ControlRefusal>> {
     const tranche = this.#tranches.get(tag)
@@ -234,7 +234,7 @@ class GuestCores {
   #controlWaiting(
     tranche: LimitedTranche,
     tasks: readonly number[],
-    { kind }: ControlVerb,
+    { kind }: ControlAction,
   ): Outcome<undefined, ControlRefusal> {
     if (kind !== 'hold' && kind !== 'release') {
       return refuse({

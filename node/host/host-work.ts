@@ -27,7 +27,7 @@ import { requireAccess } from './account-check.ts'
 import { processesOf } from './foreign-scripts/processes.ts'
 import { hasPreface } from './foreign-scripts/variables.ts'
 import { hostLogin } from './host-logins.ts'
-import { layOut, startName } from './job-directories.ts'
+import { createTaskDirectories, startName } from './job-directories.ts'
 import { localAccount } from './local-account.ts'
 import { scriptArguments } from './script-setup.ts'
 import { taskEnvironmentOf, type TaskEnvironment } from './task-environment.ts'
@@ -91,7 +91,7 @@ export async function stageTranche(
     const manifest = await fetchInputs(parts, work, signal)
     const environment = await environmentFor(parts, work, account)
     const isBatchHost = parts.driver.kind !== 'embedded'
-    await layOut(
+    await createTaskDirectories(
       parts,
       {
         ...work,
@@ -193,7 +193,7 @@ export async function submitTranche(
           coresPerTask: contract.cores,
           memoryBytesPerTask: contract.memoryMib * 2 ** 20,
           walltimeSeconds: contract.walltimeSeconds,
-          ...moreResources(document),
+          ...optionalResources(document),
         },
         ...(contract.queue !== undefined && { queue: contract.queue }),
         ...(document.seen_at !== undefined && { seenAt: document.seen_at }),
@@ -224,7 +224,7 @@ export async function submitTranche(
 }
 
 /** Returns the optional resources of a job: processes, GPUs, node chunks and licenses. */
-export function moreResources(document: JobDocument): Partial<Resources> {
+export function optionalResources(document: JobDocument): Partial<Resources> {
   const { gpus, chunks, licences, requirements } = document
   const processes = processesOf(document)
   const gpuModel = gpus === undefined ? undefined : requiredGpuModel(requirements)

@@ -16,7 +16,7 @@ interface Inputs {
   readonly manifest: Manifest
 }
 
-export function startingFiles(inputs: Inputs, nowEpochMs: number): Manifest {
+export function initialFiles(inputs: Inputs, nowEpochMs: number): Manifest {
   const manifest = withoutLinkCopies(inputs.manifest)
   const files = withTimesUpTo(manifest.files, nowEpochMs * 1_000)
   if (!inputs.tranche.restarts) return { ...manifest, files }

@@ -20,12 +20,12 @@ import type { Workspace } from '../staging/workspace.ts'
 import { clock } from '../system/clock.ts'
 import { codeOf } from '../system/failure.ts'
 import { dialectPreface, hasPreface } from './foreign-scripts/variables.ts'
-import { startingFiles } from './initial-files.ts'
+import { initialFiles } from './initial-files.ts'
 import { scriptFiles } from './script-setup.ts'
 import { copyAsAccount, preparedName } from './sudo-workspace.ts'
 import type { TaskEnvironment } from './task-environment.ts'
 
-export interface LayOut {
+export interface DirectoryPlan {
   readonly tranche: HostTranche
   readonly document: JobDocument
   readonly job: string
@@ -61,8 +61,8 @@ export function startName(document: JobDocument): string {
  *
  * @throws the errors of `Workspace.place`
  */
-export async function layOut(storage: Storage, given: LayOut, signal: AbortSignal): Promise<void> {
-  const plan = { ...given, manifest: startingFiles(given, clock.now()) }
+export async function createTaskDirectories(storage: Storage, given: DirectoryPlan, signal: AbortSignal): Promise<void> {
+  const plan = { ...given, manifest: initialFiles(given, clock.now()) }
   const { tranche, account } = plan
   if (!account || !usesSudo()) return createAll(storage, plan, signal)
   const all = [...rangesValues(tranche.tasks)]
@@ -81,7 +81,7 @@ export async function layOut(storage: Storage, given: LayOut, signal: AbortSigna
   }
 }
 
-async function createAll(storage: Storage, plan: LayOut, signal: AbortSignal): Promise<void> {
+async function createAll(storage: Storage, plan: DirectoryPlan, signal: AbortSignal): Promise<void> {
   const left = await createSmall(storage, plan, signal)
   await inParallel(left, concurrency, async (task) => {
     signal.throwIfAborted()
@@ -92,7 +92,7 @@ async function createAll(storage: Storage, plan: LayOut, signal: AbortSignal): P
 /** Creates the directories in batches if the inputs are small. Returns the remaining tasks. */
 async function createSmall(
   { workspace, store }: Storage,
-  plan: LayOut,
+  plan: DirectoryPlan,
   signal: AbortSignal,
 ): Promise<number[]> {
   const { tranche, document, manifest, account } = plan
@@ -156,7 +156,7 @@ async function smallInputs(
 
 async function createOne(
   { workspace }: Storage,
-  plan: LayOut,
+  plan: DirectoryPlan,
   { task, signal }: { readonly task: number; readonly signal: AbortSignal },
 ): Promise<void> {
   const { tranche, document, manifest, account } = plan
@@ -179,7 +179,7 @@ async function createOne(
   await workspace.give(directory, account)
 }
 
-function scriptsOf({ document, environment, isBatchHost = false }: LayOut): Map<string, string> {
+function scriptsOf({ document, environment, isBatchHost = false }: DirectoryPlan): Map<string, string> {
   const refusesSubmissions = isBatchHost && !hasPreface(document)
   return scriptFiles(document.script, environment, { refusesSubmissions })
 }
@@ -188,7 +188,7 @@ function scriptsOf({ document, environment, isBatchHost = false }: LayOut): Map<
  * Returns a function that generates a task's preface, which sets the dialect's variables and runs
  * the script.
  */
-function prefaces({ document, job, tranche, site }: LayOut): (task: number) => string | undefined {
+function prefaces({ document, job, tranche, site }: DirectoryPlan): (task: number) => string | undefined {
   if (!hasPreface(document)) return () => undefined
   const tasks: Ranges = parseRanges(document.tasks, { last: limits.taskNumberMax }) ?? []
   const { home, restarts } = tranche

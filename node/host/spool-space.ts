@@ -12,12 +12,12 @@ import { clock } from '../system/clock.ts'
 export const chunkGraceMs = 10 * 60_000
 const collectEveryMs = 60_000
 
-export interface SpoolRoom {
+export interface SpoolSpace {
   /** Returns the space available for new files, given the spool limit and the free disk space. */
   bytesFree(): Promise<number>
 }
 
-export interface SpoolRoomOptions {
+export interface SpoolSpaceOptions {
   readonly directory: string
   readonly bytesMax: number
   readonly chunks: ChunkStore
@@ -25,7 +25,7 @@ export interface SpoolRoomOptions {
   readonly diskBytesFree?: () => Promise<number>
 }
 
-export function spoolRoom(options: SpoolRoomOptions): SpoolRoom {
+export function openSpoolSpace(options: SpoolSpaceOptions): SpoolSpace {
   const { directory, bytesMax, chunks } = options
   const diskBytesFree =
     options.diskBytesFree ??

@@ -33,20 +33,20 @@ import type { Workspace } from '../staging/workspace.ts'
 import { clock } from '../system/clock.ts'
 import { messageOf } from '../system/failure.ts'
 
-export interface TaskDoorParts {
+export interface TaskAccessParts {
   readonly loop: Loop
   readonly workspace: Workspace
   readonly driver: Pick<Driver, 'enter'>
 }
 
-export interface TaskDoor {
+export interface TaskAccess {
   isAsked(request: string): boolean
   answer(from: SiteName, request: string): Promise<string>
   stop(): void
 }
 
 /** Prefix that distinguishes task requests from other requests between sites. */
-export const taskMark = 'gridnode/task\n'
+export const taskRequestPrefix = 'gridnode/task\n'
 
 const count = integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
 const requestShape = union('kind', {
@@ -107,7 +107,7 @@ interface Session {
 
 type TaskResponse = Readonly<Record<string, string | number>>
 
-export function openTaskDoor({ loop, workspace, driver }: TaskDoorParts): TaskDoor {
+export function openTaskAccess({ loop, workspace, driver }: TaskAccessParts): TaskAccess {
   const sessions = new Map<string, Session>()
   /** Closed sessions, retained for as long as their first request could be replayed. */
   const closed = new Map<string, number>()
@@ -255,9 +255,9 @@ export function openTaskDoor({ loop, workspace, driver }: TaskDoorParts): TaskDo
   }
 
   return {
-    isAsked: (request) => request.startsWith(taskMark),
+    isAsked: (request) => request.startsWith(taskRequestPrefix),
     async answer(from, request) {
-      const value = decode(request.slice(taskMark.length), { bytesMax: 2 * requestBytesMax })
+      const value = decode(request.slice(taskRequestPrefix.length), { bytesMax: 2 * requestBytesMax })
       const params = value.ok ? shaped(requestShape, value.value) : value
       if (!params.ok) return encode(refused(params.refusal.detail))
       const { tranche, task } = params.value

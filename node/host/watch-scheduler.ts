@@ -10,7 +10,7 @@ import type { ObservedTask } from '../../protocol/machine/model/events.ts'
 import type {
   CapacityMore,
   CapacityRecord,
-  QueueFigures,
+  QueueCapacityRecord,
 } from '../../protocol/machine/model/tables.ts'
 import { gpuModelAttributes } from '../../protocol/rules/jobs/gpu-model.ts'
 import { abilityNames, type Ability } from '../../protocol/rules/jobs/needs.ts'
@@ -216,7 +216,7 @@ export function watchScheduler(options: WatchOptions): Watch {
   }
 
   /** Returns undefined if the scheduler does not report the queue. */
-  const queueCapacityOf = ({ name, capacity }: NamedQueue): QueueFigures | undefined => {
+  const queueCapacityOf = ({ name, capacity }: NamedQueue): QueueCapacityRecord | undefined => {
     const queue = capacity.queues.find((one) => one.name === name)
     if (!queue || queue.coresTotal === 0) return undefined
     const together = largestTasks([queue], options.walltimeSecondsMax)

@@ -96,7 +96,7 @@ function isFile(result: unknown): result is FileStream {
  *
  * @throws the source's error or the reason of `signal`; the response is then destroyed.
  */
-export async function writeAnswer(
+export async function writeResponse(
   response: ServerResponse,
   result: unknown,
   options: WriteOptions,

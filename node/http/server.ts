@@ -24,7 +24,7 @@ import {
   rawRefusal,
   readBody,
   StalledReader,
-  writeAnswer,
+  writeResponse,
   writeRefusal,
   type BodyBudget,
 } from './exchange.ts'
@@ -295,7 +295,7 @@ async function handleRequest(
   const streams = isStream(result.value)
   if (streams) shared.counters.add('api_streams_open')
   try {
-    await writeAnswer(response, result.value, { signal, stallMs: shared.bounds.stallMs })
+    await writeResponse(response, result.value, { signal, stallMs: shared.bounds.stallMs })
   } finally {
     if (streams) shared.counters.add('api_streams_open', -1)
   }

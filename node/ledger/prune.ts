@@ -26,7 +26,7 @@ import { readTile } from '../store/log-tiles.ts'
 import type { SnapshotFiles } from '../store/snapshot-files.ts'
 import { Problem } from '../system/failure.ts'
 
-export interface PruneConstraint {
+export interface PruneOptions {
   /** Index below which entries are pruned, rounded down to a bundle boundary. */
   readonly below: number
   /** Directories with exports of this log. */
@@ -56,7 +56,7 @@ type Reading = Pick<Store, 'get' | 'range'>
 export async function examinePrune(
   store: Reading,
   snapshots: SnapshotFiles,
-  options: PruneConstraint,
+  options: PruneOptions,
 ): Promise<Prunable> {
   const below = options.below - (options.below % tileWidth)
   const head = (await store.get('ledgerHead', 'head')) as LedgerHead | undefined

@@ -5,7 +5,7 @@ import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import type { Effect, Included } from '../../protocol/machine/model/effects.ts'
 import type { EventOf } from '../../protocol/machine/model/events.ts'
-import type { KeptReceipt } from '../../protocol/machine/model/log-records.ts'
+import type { StoredReceipt } from '../../protocol/machine/model/log-records.ts'
 import { entryKey, numberKey } from '../../protocol/rules/ledger/tables.ts'
 import type { Store } from '../store/level.ts'
 
@@ -49,7 +49,7 @@ export async function readPlaces(
     // '0' is the character after '/'.
     for await (const [key] of store.range('receiptPlaces', `${place}/`, `${place}0`)) {
       const sid = key.slice(place.length + 1)
-      const receipt = (await store.get('receipts', sid)) as KeptReceipt | undefined
+      const receipt = (await store.get('receipts', sid)) as StoredReceipt | undefined
       const number = receipt && numberKey(site, receipt.peer, receipt)
       const index = number && (await store.get('ledgerNumbers', number))
       const leaf =

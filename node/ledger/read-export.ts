@@ -13,7 +13,7 @@ import { append, emptyFrontier, root, type Frontier } from '../../protocol/base/
 import { headBounds, parseNote, verifyNote } from '../../protocol/base/note.ts'
 import type { Draft, View } from '../../protocol/base/tables.ts'
 import { decodeBundle, tilePath, tileWidth } from '../../protocol/base/tiles.ts'
-import { countingMoney } from '../../protocol/machine/ledger/usage-months.ts'
+import { countingTransfers } from '../../protocol/machine/ledger/usage-months.ts'
 import type { CoreTables } from '../../protocol/machine/model/tables.ts'
 import { checkNow, logFederation, logPlaced } from '../../protocol/rules/ledger/entry.ts'
 import { logVerifier } from '../../protocol/rules/ledger/keys.ts'
@@ -113,7 +113,7 @@ function importOwn(
     const logged =
       index === 0
         ? logFederation(view, self, parsed, checkNow)
-        : countingMoney({ view, self: { site: self } }, (watched) =>
+        : countingTransfers({ view, self: { site: self } }, (watched) =>
             logPlaced(watched, parsed, checkNow),
           )
     if (!logged.ok) throw invalid(`entry ${index}: ${describeLedgerRefusal(logged.refusal)}`)

@@ -10,7 +10,7 @@ import { fromHex, sameBytes } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { decodeBundle, tilePath, tileWidth } from '../../protocol/base/tiles.ts'
-import { unclosed } from '../../protocol/rules/audit/pairs.ts'
+import { findUnclosedPeer } from '../../protocol/rules/audit/pairs.ts'
 import { openReplay, type Replay } from '../../protocol/rules/audit/replay.ts'
 import { checkNow } from '../../protocol/rules/ledger/entry.ts'
 import type { Network } from '../net/interface.ts'
@@ -168,7 +168,7 @@ async function replayed(
     }
   }
   const summary = head.epoch > 1 ? replay.summary() : undefined
-  const open = summary && unclosed(summary, { epoch: head.epoch, sites: head.closedBy })
+  const open = summary && findUnclosedPeer(summary, { epoch: head.epoch, sites: head.closedBy })
   return open === undefined
     ? { holds: true, detail: '', isOther: false }
     : refused(`${home} has started a new epoch, and ${open} has not closed the previous one`)

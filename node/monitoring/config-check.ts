@@ -16,7 +16,7 @@ import { messageOf } from '../system/failure.ts'
  *
  * @param refusal returns why a valid config is unusable at this site
  */
-export function configFault(
+export function checkConfigFile(
   path: string,
   site: SiteName,
   refusal: (config: Config) => string | undefined,

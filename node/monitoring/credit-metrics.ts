@@ -13,7 +13,7 @@ import { by, counter, gauge, type Family, type Sample } from './exposition.ts'
 import { creditUsed } from './health.ts'
 import type { Tally } from './tally.ts'
 
-export interface MoneyFacts {
+export interface CreditFacts {
   readonly tables: Tables
   readonly self: Self
   readonly now: number
@@ -22,7 +22,7 @@ export interface MoneyFacts {
   readonly peersMax: number
 }
 
-export function moneyFamilies(facts: MoneyFacts): Family[] {
+export function creditFamilies(facts: CreditFacts): Family[] {
   const { tables, self, now, tally, peersMax } = facts
   const rows = peerRows(tables, self, now)
   const states = { up: 0, idle: 0, down: 0 }
@@ -102,7 +102,7 @@ function tradeWith(tables: Tables, own: SiteName, { site: name }: PeerRow): bigi
   return account(view, own, site).posted + account(view, site, own).posted
 }
 
-function claims({ tables, self, now }: MoneyFacts): Sample[] {
+function claims({ tables, self, now }: CreditFacts): Sample[] {
   const counts = new Map<string, number>()
   for (const { kind, role, pastDue } of openRows(tables, self.site, now)) {
     if (kind === 'hold') continue
@@ -118,7 +118,7 @@ function claims({ tables, self, now }: MoneyFacts): Sample[] {
   )
 }
 
-function evidence({ tables, self }: MoneyFacts): Record<string, number> {
+function evidence({ tables, self }: CreditFacts): Record<string, number> {
   const counts = { us: 0, other: 0 }
   for (const [, { accused }] of viewOf(tables).entries('evidence')) {
     counts[accused === self.site ? 'us' : 'other']++

@@ -19,7 +19,7 @@ import {
 import type { PeerRow } from '../http/api/jobs.ts'
 import { get, sorted, viewOf } from '../loop/tables.ts'
 import { isLoopback } from '../net/addresses.ts'
-import { drainedByHand, refusedWork } from '../views/site/admission-status.ts'
+import { manualDrain, refusedWork } from '../views/site/admission-status.ts'
 import { clockOffsets } from '../views/site/clock-offsets.ts'
 import { openRows } from '../views/site/open-items.ts'
 import { claimCommand, peerRows } from '../views/site/site-view.ts'
@@ -364,7 +364,7 @@ const checks: Readonly<Record<HealthCheck, (input: CheckInput) => Found | undefi
   },
 
   drained({ tables, self }) {
-    const found = drainedByHand(tables)
+    const found = manualDrain(tables)
     if (found) {
       const why = found.reason === '' ? '' : `: ${found.reason}`
       return {

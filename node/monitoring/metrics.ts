@@ -6,7 +6,7 @@
 
 import type { JobId } from '../../protocol/base/ids.ts'
 import { rangesSize } from '../../protocol/base/ranges.ts'
-import { askedFor, loadFactor, postedPrices } from '../../protocol/machine/host/prices.ts'
+import { priceForTask, loadFactor, postedPrices } from '../../protocol/machine/host/prices.ts'
 import type { Turn } from '../../protocol/machine/model/turn.ts'
 import { smallTask } from '../../protocol/rules/market/prices.ts'
 import { counterGroups } from '../http/api/counter-table.ts'
@@ -16,11 +16,11 @@ import { get, viewOf } from '../loop/tables.ts'
 import type { Histogram, Measurements } from '../system/measurements.ts'
 import { isAllHeld, stateName } from '../views/jobs/job-view.ts'
 import { activeStates, type Overview } from '../views/jobs/overview.ts'
-import { drainedByHand, refusedWork } from '../views/site/admission-status.ts'
-import { moneyFamilies, type MoneyFacts } from './credit-metrics.ts'
+import { manualDrain, refusedWork } from '../views/site/admission-status.ts'
+import { creditFamilies, type CreditFacts } from './credit-metrics.ts'
 import { by, counter, gauge, type Family, type HistogramFamily } from './exposition.ts'
 
-export interface MetricsFacts extends MoneyFacts {
+export interface MetricsFacts extends CreditFacts {
   readonly version: string
   readonly startedEpochMs: number
   readonly isReady: boolean
@@ -50,7 +50,7 @@ export function metricsOf(facts: MetricsFacts): AnyFamily[] {
     ...siteFamilies(facts),
     ...jobFamilies(facts),
     ...marketFamilies(facts),
-    ...moneyFamilies(facts),
+    ...creditFamilies(facts),
     ...daemonFamilies(facts),
   ]
 }
@@ -72,7 +72,7 @@ function timed(name: string, help: string, one: Readonly<Record<string, Histogra
 function siteFamilies(facts: MetricsFacts): AnyFamily[] {
   const { tables, self, now, health, lastBackupEpochMs = 0 } = facts
   const isDrained =
-    self.draining || drainedByHand(tables) !== undefined || refusedWork(tables, now) !== undefined
+    self.draining || manualDrain(tables) !== undefined || refusedWork(tables, now) !== undefined
   const labels = {
     version: facts.version,
     site: self.site,
@@ -191,7 +191,7 @@ function marketFamilies(facts: MetricsFacts): AnyFamily[] {
     task: prices.task,
     core_hour: prices.core_hour,
     gib_hour: prices.gib_hour,
-    gpu_hour: askedFor(turn, smallTask).row.gpu_hour,
+    gpu_hour: priceForTask(turn, smallTask).row.gpu_hour,
   }
   return [
     counter(

@@ -16,8 +16,8 @@ import { readLastBackup } from '../site/last-backup.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { clock } from '../system/clock.ts'
 import type { Measurements } from '../system/measurements.ts'
-import { drainedByHand } from '../views/site/admission-status.ts'
-import { configFault } from './config-check.ts'
+import { manualDrain } from '../views/site/admission-status.ts'
+import { checkConfigFile } from './config-check.ts'
 import { healthOf } from './health.ts'
 import { openIsolationFacts } from './isolation-facts.ts'
 
@@ -109,7 +109,7 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
       commitSeconds: Math.max(commit.worst(), commit.pending()),
       rootKeyEpochMs,
       restartKeys: parts.restartKeys(),
-      configFault: configFault(configPath, self.site, parts.configRefusal),
+      configFault: checkConfigFile(configPath, self.site, parts.configRefusal),
       accessFixes: accessFixes(directory, {
         mode: api.socketMode | socketMode,
         gid: process.getegid!(),
@@ -125,7 +125,7 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
   return {
     look() {
       const [atMs, config] = [clock.monotonicMs(), parts.config()]
-      const drainedEpochMs = drainedByHand(loop.tables)?.sinceEpochMs
+      const drainedEpochMs = manualDrain(loop.tables)?.sinceEpochMs
       const stamp = `${fileStamp(configPath)} ${lastBackupEpochMs()}`
       const isSame =
         cached?.config === config &&

@@ -41,7 +41,7 @@ export function isLoopback(address: string): boolean {
  *
  * @param listening multiaddrs without wildcards
  */
-export function toldAddresses(listening: readonly string[]): readonly string[] {
+export function advertisedAddresses(listening: readonly string[]): readonly string[] {
   const all = [...new Set(listening)]
   const external = all.filter((address) => !isLoopback(address))
   if (external.length === 0) return all

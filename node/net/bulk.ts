@@ -11,7 +11,7 @@ import type { Connection, Stream } from '@libp2p/interface'
 import { limits } from '../../protocol/base/limits.ts'
 import { clock, type Timer } from '../system/clock.ts'
 import type { Counters } from '../system/counters.ts'
-import { ticketBytes, type ChannelDoor } from './channel.ts'
+import { ticketBytes, type ChannelListener } from './channel.ts'
 import { errorFrameOf, orAborted, readError } from './exchange.ts'
 import { failure, isForPeer } from './failure.ts'
 import { frameKind, frameOf, headerOf, readBody, readHeader, readText } from './frames.ts'
@@ -148,7 +148,7 @@ export interface ServeOptions {
   readonly bounds: NetBounds
   readonly counters: Counters
   /** Absent if the reader does not support channels. */
-  readonly channels?: ChannelDoor | undefined
+  readonly channels?: ChannelListener | undefined
   /** Opens the source. A piece may be overwritten once the next one is requested. */
   open(header: string, signal: AbortSignal): AsyncIterable<Uint8Array>
   /** Called for source errors that have no code, which indicate a bug. */

@@ -39,7 +39,7 @@ export interface ChannelOffer {
   end(): void
 }
 
-export interface ChannelDoor {
+export interface ChannelListener {
   /** Intercepts the connections of these servers before libp2p sees them. */
   watch(servers: readonly Server[]): void
   /** Creates a ticket, or returns undefined if no port is listening. */
@@ -52,7 +52,7 @@ interface PendingChannel {
   open(socket: Socket): void
 }
 
-export function openChannelDoor(bounds: NetBounds): ChannelDoor {
+export function openChannelListener(bounds: NetBounds): ChannelListener {
   const pending = new Map<string, PendingChannel>()
   /** Sockets unknown to libp2p. Its server closes only after the last of them has closed. */
   const sockets = new Set<Socket>()
@@ -133,13 +133,13 @@ export function openChannelDoor(bounds: NetBounds): ChannelDoor {
   }
 }
 
-export interface Place {
+export interface TcpEndpoint {
   readonly host: string
   readonly port: number
 }
 
 /** Returns the peer's listening endpoint, or undefined if it is unknown or not plain TCP. */
-export function placeOf({ direction, remoteAddr }: Connection): Place | undefined {
+export function tcpEndpointOf({ direction, remoteAddr }: Connection): TcpEndpoint | undefined {
   const [at, tcp, ...more] = remoteAddr.getComponents()
   const isPlain =
     /^(ip4|ip6|dns|dns4|dns6)$/.test(at?.name ?? '') &&
@@ -151,7 +151,7 @@ export function placeOf({ direction, remoteAddr }: Connection): Place | undefine
 
 /** Connects to a channel with its ticket. @throws Failure `down` */
 export function openChannel(
-  endpoint: Place,
+  endpoint: TcpEndpoint,
   ticket: Uint8Array,
   {
     bounds,

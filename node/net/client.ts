@@ -7,8 +7,8 @@ import { clock } from '../system/clock.ts'
 import type { Counters } from '../system/counters.ts'
 import { codeOf, messageOf } from '../system/failure.ts'
 import { readBulk, type BulkPool } from './bulk.ts'
-import { openChannel, placeOf } from './channel.ts'
-import { ask } from './exchange.ts'
+import { openChannel, tcpEndpointOf } from './channel.ts'
+import { sendRequest } from './exchange.ts'
 import { failure } from './failure.ts'
 import type { Network } from './interface.ts'
 import type { NetBounds } from './limits.ts'
@@ -72,7 +72,7 @@ export function clientOf(parts: ClientParts): Pick<Network, 'request' | 'fetch'>
         if (!link) held = await bulk.acquire(peer, signal)
         const connection = link?.connection ?? held!.connection
         const stream = await openStream(connection, protocols.request, signal)
-        return await ask(stream, text, { bounds, answerBytesMax: bounds.requestBytes, signal })
+        return await sendRequest(stream, text, { bounds, answerBytesMax: bounds.requestBytes, signal })
       } catch (error) {
         counters.add('requestsFailed')
         if (caller?.aborted) throw failure('aborted', `the request to ${to} was aborted`, error)
@@ -94,7 +94,7 @@ export function clientOf(parts: ClientParts): Pick<Network, 'request' | 'fetch'>
       const useChannel =
         bytesExpected >= bounds.channelBytesMin &&
         (withoutChannel.get(peer.id) ?? 0) <= clock.monotonicMs()
-      const endpoint = useChannel ? placeOf(connection) : undefined
+      const endpoint = useChannel ? tcpEndpointOf(connection) : undefined
       let isBlocked = false
       const follow =
         endpoint &&

@@ -41,14 +41,14 @@ export async function orAborted<T>(promise: Promise<T>, signal: AbortSignal): Pr
   }
 }
 
-export interface AskOptions {
+export interface SendRequestOptions {
   readonly bounds: NetBounds
   readonly answerBytesMax: number
   readonly signal: AbortSignal
 }
 
 /** Sends a request on a new stream, returns the response and closes the stream. @throws Failure */
-export async function ask(stream: Stream, request: string, options: AskOptions): Promise<string> {
+export async function sendRequest(stream: Stream, request: string, options: SendRequestOptions): Promise<string> {
   const { bounds, signal } = options
   const pipe = openPipe(stream, bounds)
   const stop = (): void => pipe.abort(failure('aborted', 'the client aborted', signal.reason))
@@ -73,7 +73,7 @@ export async function ask(stream: Stream, request: string, options: AskOptions):
   }
 }
 
-export interface AnswerOptions {
+export interface ServeRequestOptions {
   readonly bounds: NetBounds
   readonly questionBytesMax: number
   readonly answerBytesMax: number
@@ -87,7 +87,7 @@ export interface AnswerOptions {
  *
  * @throws if the peer violates the protocol or disconnects
  */
-export async function answer(stream: Stream, options: AnswerOptions): Promise<void> {
+export async function serveRequest(stream: Stream, options: ServeRequestOptions): Promise<void> {
   const { bounds } = options
   const pipe = openPipe(stream, bounds)
   const timeout = clock.after(bounds.requestReadMs, () =>
@@ -109,7 +109,7 @@ export async function answer(stream: Stream, options: AnswerOptions): Promise<vo
 async function responseFrame(
   request: string,
   pipe: Pipe,
-  options: AnswerOptions,
+  options: ServeRequestOptions,
 ): Promise<Uint8Array> {
   const { bounds } = options
   const overdue = new AbortController()

@@ -8,7 +8,7 @@ import { clock } from '../system/clock.ts'
 import { codeOf, messageOf } from '../system/failure.ts'
 import { stackOf, transportsOf } from './assemble.ts'
 import { openDialer } from './dial.ts'
-import { ask, orAborted } from './exchange.ts'
+import { sendRequest, orAborted } from './exchange.ts'
 import { failure } from './failure.ts'
 import type { JoinOptions } from './interface.ts'
 import { peerIdOfKey, privateKeyOfSeed } from './keys.ts'
@@ -44,7 +44,7 @@ export async function joinVia(options: JoinOptions): Promise<string> {
     const connection = await connect()
     const protocol = joinProtocol(options.federation)
     const stream = await connection.newStream(protocol, { signal })
-    const response = ask(stream, request, {
+    const response = sendRequest(stream, request, {
       bounds: netBounds,
       answerBytesMax: limits.messageBytes,
       signal,

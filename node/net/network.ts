@@ -10,10 +10,10 @@ import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { clock, type Timer } from '../system/clock.ts'
 import { openCounters, type Counters } from '../system/counters.ts'
-import { toldAddresses } from './addresses.ts'
+import { advertisedAddresses } from './addresses.ts'
 import { assemble, type Node } from './assemble.ts'
 import { openBulkPool, type BulkPool } from './bulk.ts'
-import { openChannelDoor, type ChannelDoor } from './channel.ts'
+import { openChannelListener, type ChannelListener } from './channel.ts'
 import { clientOf } from './client.ts'
 import { openConnectionLimits } from './connection-limits.ts'
 import { openDialer } from './dial.ts'
@@ -94,7 +94,7 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
       reopening.stop()
     },
   }
-  const channels = openChannelDoor(bounds)
+  const channels = openChannelListener(bounds)
   const parts: Parts = {
     libp2p,
     announce,
@@ -127,7 +127,7 @@ interface Parts {
   readonly members: Members
   readonly links: Links
   readonly bulk: BulkPool
-  readonly channels: ChannelDoor
+  readonly channels: ChannelListener
   readonly bounds: NetBounds
   readonly counters: Counters
   readonly watch: Timer
@@ -151,7 +151,7 @@ function networkOf(parts: Parts, gossip: Gossip, onPeer: NetworkOptions['onPeer'
     addresses: () =>
       parts.announce.length > 0
         ? parts.announce
-        : toldAddresses(libp2p.services.transports.listening().map(String)),
+        : advertisedAddresses(libp2p.services.transports.listening().map(String)),
     setMembers(list) {
       const { gone } = members.replace(list)
       links.refresh(gone)

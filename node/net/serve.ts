@@ -7,8 +7,8 @@ import type { Counters } from '../system/counters.ts'
 import { codeOf, messageOf } from '../system/failure.ts'
 import type { Node } from './assemble.ts'
 import { serveBulk } from './bulk.ts'
-import type { ChannelDoor } from './channel.ts'
-import { answer } from './exchange.ts'
+import type { ChannelListener } from './channel.ts'
+import { serveRequest } from './exchange.ts'
 import { failure } from './failure.ts'
 import type { NetworkOptions } from './interface.ts'
 import { joinProtocol } from './join.ts'
@@ -42,7 +42,7 @@ export interface ServeParts {
   readonly counters: Counters
   readonly members: Members
   readonly links: Links
-  readonly channels: ChannelDoor
+  readonly channels: ChannelListener
   log: NonNullable<NetworkOptions['log']>
 }
 
@@ -82,7 +82,7 @@ export async function serveProtocols(libp2p: Node, parts: ServeParts): Promise<v
     protocols.request,
     forMembers((stream, from) => {
       counters.add('requestsReceived')
-      const served = answer(stream, {
+      const served = serveRequest(stream, {
         bounds,
         questionBytesMax: bounds.requestBytes,
         answerBytesMax: bounds.requestBytes,
@@ -97,7 +97,7 @@ export async function serveProtocols(libp2p: Node, parts: ServeParts): Promise<v
       maxOutboundStreams: bounds.requestStreamsPerPeer,
     },
   )
-  const serveFetches = (protocol: string, channels?: ChannelDoor): Promise<void> =>
+  const serveFetches = (protocol: string, channels?: ChannelListener): Promise<void> =>
     libp2p.handle(
       protocol,
       forMembers((stream, from) => {
@@ -131,7 +131,7 @@ export async function serveProtocols(libp2p: Node, parts: ServeParts): Promise<v
       }
       counters.add('joinsReceived')
       const address = connection.remoteAddr.toString()
-      const served = answer(stream, {
+      const served = serveRequest(stream, {
         bounds,
         questionBytesMax: bounds.joinRequestBytes,
         answerBytesMax: limits.messageBytes,

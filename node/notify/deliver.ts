@@ -9,11 +9,11 @@ import type { Config } from '../config/config.ts'
 import { run } from '../scheduler/processes/exec.ts'
 import { clock } from '../system/clock.ts'
 import { messageOf } from '../system/failure.ts'
-import { composeMail, jsonLine, mailText, type Told } from './notification-text.ts'
+import { composeMail, jsonLine, mailText, type AnyNotice } from './notification-text.ts'
 
-export type Messages = readonly [Told, ...Told[]]
+export type Messages = readonly [AnyNotice, ...AnyNotice[]]
 
-export interface Teller {
+export interface Deliverer {
   /** Throws unless every program accepts the notification. No mail is sent if `to` is empty. */
   tell(id: string, to: readonly string[], all: Messages): Promise<void>
 }
@@ -21,12 +21,12 @@ export interface Teller {
 const outputBytesMax = 64 * 1024
 const testMailMs = 20_000
 
-export function openTeller(parts: {
+export function openDeliverer(parts: {
   readonly site: string
   readonly signal: AbortSignal
   readonly programMs: number
   config(): Config['notify']
-}): Teller {
+}): Deliverer {
   const { site, signal, programMs } = parts
   /** For each partially delivered notification, the program that has accepted it. */
   const partial = new Map<string, 'run' | 'mail'>()

@@ -6,7 +6,7 @@ import type { JobNotice } from '../../protocol/machine/model/notice-records.ts'
 import { taskKey } from '../../protocol/machine/model/tables.ts'
 import { get } from '../loop/tables.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
-import { fileBytes, isHere, resultFile } from '../views/jobs/job-streams.ts'
+import { fileBytes, hasResultsAtHome, resultFile } from '../views/jobs/job-streams.ts'
 import { overviewOf } from '../views/jobs/overview.ts'
 import type { FailNotice } from './notification-text.ts'
 
@@ -21,7 +21,7 @@ const taskMax = 20
 export async function lastLines(tables: Tables, store: ChunkStore, job: JobId): Promise<string> {
   const number = overviewOf(tables)?.countsOf(job).failed?.task
   const task = number === undefined ? undefined : get(tables, 'homeTasks', taskKey(job, number))
-  if (!task || !isHere(task)) return ''
+  if (!task || !hasResultsAtHome(task)) return ''
   for (const stream of ['stderr', 'stdout']) {
     const file = await resultFile(store, task, stream)
     if (!file || file.sizeBytes === 0) continue

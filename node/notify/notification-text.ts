@@ -21,10 +21,10 @@ export interface FailNotice extends JobNotice {
   readonly lines?: string
 }
 
-export type Told = FailNotice | HealthNotice
+export type AnyNotice = FailNotice | HealthNotice
 
 /** Returns an ID that is the same for every attempt, so that recipients can detect duplicates. */
-export function noticeId(notice: Told): string {
+export function noticeId(notice: AnyNotice): string {
   const about =
     notice.kind === 'health'
       ? notice.finding.check
@@ -35,7 +35,7 @@ export function noticeId(notice: Told): string {
 }
 
 /** Formats one JSON line for the site's hook program. Its keys are a stable interface. */
-export function jsonLine(site: string, notice: Told): string {
+export function jsonLine(site: string, notice: AnyNotice): string {
   const { kind, epochMs } = notice
   const first = { id: noticeId(notice), kind, site, epochMs }
   if (notice.kind === 'health') {
@@ -72,7 +72,7 @@ export function jsonLine(site: string, notice: Told): string {
 export function mailText(
   site: string,
   { from, to }: Envelope,
-  all: readonly [Told, ...Told[]],
+  all: readonly [AnyNotice, ...AnyNotice[]],
 ): string {
   const [first] = all
   const subject = all.length > 1 ? `${all.length} job notifications` : subjectOf(first)
@@ -159,7 +159,7 @@ function causeOf({ kind, failure, detail }: JobNotice): string {
   return `Task ${failure.task} failed: ${printable(failure.detail)}.${remedy}\n`
 }
 
-function subjectOf(notice: Told): string {
+function subjectOf(notice: AnyNotice): string {
   if (notice.kind === 'health') {
     const { severity, check } = notice.finding
     return notice.isOver ? `resolved: ${check}` : `${severity}: ${check}`
@@ -184,7 +184,7 @@ function sentence(notice: JobNotice): string {
   return `${eventOf(notice)[1]} ${tasks}; ${cost}.`
 }
 
-function bodyOf(notice: Told): string {
+function bodyOf(notice: AnyNotice): string {
   if (notice.kind === 'health') {
     const { text, todo, sinceEpochMs } = notice.finding
     const lasted =

@@ -16,7 +16,7 @@ import { get, sorted } from '../loop/tables.ts'
 import { clock, type Timer } from '../system/clock.ts'
 import { messageOf } from '../system/failure.ts'
 import type { Logger } from '../system/logger.ts'
-import { openTeller, type Messages } from './deliver.ts'
+import { openDeliverer, type Messages } from './deliver.ts'
 import { openHealthWatch } from './health-watch.ts'
 import { withLines } from './last-lines.ts'
 
@@ -69,7 +69,7 @@ export function openNotices(parts: NoticesParts): Notices {
   const { site, loop, files, logger } = parts
   const bounds = { ...boundsDefault, ...parts.bounds }
   const stopping = new AbortController()
-  const deliverer = openTeller({
+  const deliverer = openDeliverer({
     site,
     signal: stopping.signal,
     programMs: bounds.programMs,

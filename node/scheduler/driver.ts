@@ -244,7 +244,7 @@ export interface Isolation {
 }
 
 /** Control actions other than cancellation. All except `signal` and `requeue` are idempotent. */
-export type ControlVerb =
+export type ControlAction =
   | { readonly kind: 'hold' | 'release' | 'suspend' | 'resume' | 'requeue' }
   /** Signal name without SIG, such as USR1. The signal is sent to all processes of the task. */
   | { readonly kind: 'signal'; readonly name: string }
@@ -300,7 +300,7 @@ export type DriverKind =
   | 'fake'
 
 /** Describes how to start a process inside a running task, on its node and with its resources. */
-export interface Entered {
+export interface TaskEntry {
   /** Arguments to prepend to the command. */
   readonly prefix: readonly string[]
   readonly environment: Readonly<Record<string, string>>
@@ -338,7 +338,7 @@ export interface Driver {
   control(
     tag: string,
     taskIndexes: readonly number[] | 'all',
-    action: ControlVerb,
+    action: ControlAction,
     signal: AbortSignal,
   ): Promise<Outcome<undefined, ControlRefusal>>
   /** Absent if the driver cannot start a process inside a running task. */
@@ -346,7 +346,7 @@ export interface Driver {
     tag: string,
     taskIndex: number,
     signal: AbortSignal,
-  ): Promise<Outcome<Entered, ControlRefusal>>
+  ): Promise<Outcome<TaskEntry, ControlRefusal>>
   /**
    * Stops reporting the tag after the caller has stored the results. Does not terminate running
    * tasks.

@@ -5,21 +5,21 @@ import { messageOf } from '../system/failure.ts'
 import type { Measurements } from '../system/measurements.ts'
 import type { Driver } from './driver.ts'
 
-export interface Silence {
+export interface SchedulerOutage {
   readonly sinceEpochMs: number
   readonly words: string
 }
 
 export interface MeasuredDriver extends Driver {
   /** Returns the current outage, or undefined if the last calls succeeded. */
-  silence(): Silence | undefined
+  silence(): SchedulerOutage | undefined
 }
 
 export function measuredDriver(
   driver: Driver,
   measures: Measurements['scheduler'],
 ): MeasuredDriver {
-  const outages = new Map<'query' | 'capacity', Silence>()
+  const outages = new Map<'query' | 'capacity', SchedulerOutage>()
   const timed = async <T>(
     call: keyof Measurements['scheduler'],
     work: () => Promise<T>,

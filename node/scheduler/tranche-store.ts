@@ -77,7 +77,7 @@ function readTranche<Note>(path: string): StoredTranche<Note> {
  * Returns an error message for a submission that no scheduler could run, or undefined if it is
  * valid.
  */
-export function faultOf(submission: Submission): string | undefined {
+export function checkSubmission(submission: Submission): string | undefined {
   const { tag, tasks, command, environment, resources } = submission
   if (!tagPattern.test(tag)) return `invalid tag ${tag}: expected 16 hexadecimal digits`
   if (tasks.length === 0) return 'the submission has no tasks'

@@ -31,7 +31,7 @@ import { recordBackup } from './last-backup.ts'
 import { fillDirectory } from './new-directory.ts'
 
 /** Directory of the users' web console preferences. */
-export const choicesDirectory = 'own-choices'
+export const preferencesDirectory = 'own-choices'
 
 /** The entries of the data directory that a backup contains besides the database. */
 export const backedUpFiles: readonly string[] = [
@@ -41,7 +41,7 @@ export const backedUpFiles: readonly string[] = [
   siteDefaultsFile,
   templatesDirectory,
   ownTemplatesDirectory,
-  choicesDirectory,
+  preferencesDirectory,
 ]
 
 export interface BackupOptions {

@@ -34,7 +34,7 @@ export interface FoundScheduler {
 }
 
 /** A command that does not identify its scheduler, usually because it is not configured. */
-export interface MuteCommand {
+export interface UnidentifiedCommand {
   readonly program: string
   /** The last line of its output; may be empty. */
   readonly words: string
@@ -43,7 +43,7 @@ export interface MuteCommand {
 export interface Detected {
   /** Responding schedulers come first. */
   readonly found: readonly FoundScheduler[]
-  readonly mute: readonly MuteCommand[]
+  readonly mute: readonly UnidentifiedCommand[]
 }
 
 type Environment = Readonly<Record<string, string | undefined>>
@@ -77,7 +77,7 @@ export async function detectSchedulers(
   const results = await Promise.all(selected.map((probe) => detectOne(probe, environment)))
   const all = results.flatMap((one) => (one && 'kind' in one ? [one] : []))
   // The same command may belong to one of several schedulers.
-  const unidentified = new Map<string, MuteCommand>()
+  const unidentified = new Map<string, UnidentifiedCommand>()
   for (const one of results) if (one && 'words' in one) unidentified.set(one.program, one)
   for (const { program } of all) unidentified.delete(program)
   return {
@@ -92,7 +92,7 @@ export async function detectSchedulers(
 async function detectOne(
   { kind, argv, says: pattern }: Probe,
   environment: Environment,
-): Promise<FoundScheduler | MuteCommand | undefined> {
+): Promise<FoundScheduler | UnidentifiedCommand | undefined> {
   const path = environment['PATH'] ?? ''
   const program = path
     .split(':')

@@ -18,7 +18,7 @@ import { openLedger, sealFederation, sealGenesis } from '../../protocol/rules/le
 import {
   encodeJoinRequest,
   parseJoinToken,
-  readJoinAnswer,
+  readJoinResponse,
   type JoinResponse,
   type JoinToken,
 } from '../../protocol/rules/ledger/membership.ts'
@@ -40,9 +40,9 @@ import { entropy } from '../system/entropy.ts'
 import { codeOf, messageOf, Problem } from '../system/failure.ts'
 import { createFile, replaceFile } from '../system/files.ts'
 import { advice, ownAddresses, survey } from './host-environment.ts'
-import { keyUses, makeKeys, readKeys, siteKeysOf, type Keys } from './identity.ts'
+import { keyUses, generateKeys, readKeys, siteKeysOf, type Keys } from './identity.ts'
 import { isolationAdvice } from './isolation-advice.ts'
-import { refusalText, verifiedAnswer, type Joined } from './join-response.ts'
+import { refusalText, verifyJoinResponse, type Joined } from './join-response.ts'
 import { acquireLock } from './lock.ts'
 import { fillDirectory } from './new-directory.ts'
 
@@ -108,7 +108,7 @@ export async function init(given: InitOptions): Promise<Initialized> {
   try {
     const occupied = (names: readonly string[]): Problem => notEmpty(directory, names)
     const federation = await fillDirectory(directory, occupied, async (building) => {
-      const keys = makeKeys(building)
+      const keys = generateKeys(building)
       createFile(joinPath(building, configFileName), text, 0o600)
       return federationName === undefined
         ? undefined
@@ -281,7 +281,7 @@ async function joinLocked(options: JoinOptions, joining: Joining): Promise<Joine
     const genesis = genesisOf(directory, joining)
     const response = await requestAdmission(options, joining, genesis)
     const self = joining.config.site.name
-    const { view, joined } = verifiedAnswer(response, { token: joining.token, self, genesis })
+    const { view, joined } = verifyJoinResponse(response, { token: joining.token, self, genesis })
     // After this commit the site is a member.
     await store.commit(view.writes())
     rmSync(joinPath(directory, pendingName), { force: true })
@@ -363,7 +363,7 @@ async function requestAdmission(
     }
   }
   const encoded = await send()
-  const response = readJoinAnswer(encoded)
+  const response = readJoinResponse(encoded)
   if (response.ok) return response.value
   const why = response.refusal.detail
   throw new Problem('untrue', `cannot parse the response from ${sponsor}: ${why}`)

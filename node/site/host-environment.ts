@@ -8,9 +8,9 @@ import { softwareAttribute } from '../../protocol/scripts/script-modules.ts'
 import type { Config } from '../config/config.ts'
 import type { Machine } from '../config/fields.ts'
 import type { SchedulerKind } from '../config/scheduler.ts'
-import { toldAddresses } from '../net/addresses.ts'
+import { advertisedAddresses } from '../net/addresses.ts'
 import { messageOf } from '../system/failure.ts'
-import type { FoundScheduler, MuteCommand } from './detect-scheduler.ts'
+import type { FoundScheduler, UnidentifiedCommand } from './detect-scheduler.ts'
 
 /**
  * Returns the addresses at which other sites can reach this one. Addresses with port 0 are omitted.
@@ -18,7 +18,7 @@ import type { FoundScheduler, MuteCommand } from './detect-scheduler.ts'
 export function ownAddresses(config: Config): readonly string[] {
   const { announce, listen } = config.network
   if (announce.length > 0) return announce
-  return toldAddresses(listen.flatMap(expanded)).slice(0, addressesMax)
+  return advertisedAddresses(listen.flatMap(expanded)).slice(0, addressesMax)
 }
 
 function expanded(address: string): string[] {
@@ -143,7 +143,7 @@ export async function survey(requested: SchedulerKind | undefined): Promise<Surv
  * missing or in another location.
  */
 function describeUnidentified(
-  { program, words }: MuteCommand,
+  { program, words }: UnidentifiedCommand,
   only: SchedulerKind | undefined,
 ): string {
   const output = words === '' ? '(no output)' : `(${words})`

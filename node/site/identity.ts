@@ -37,9 +37,9 @@ export function keyPath(directory: string, use: KeyUse): string {
 }
 
 /** Generates all keys of a new site. @throws Problem `exists` if a key already exists */
-export function makeKeys(directory: string): Keys {
+export function generateKeys(directory: string): Keys {
   mkdirSync(join(directory, keysDirectory), { mode: 0o700, recursive: true })
-  return eachKey(keyUses, (use) => makeKey(keyPath(directory, use)))
+  return eachKey(keyUses, (use) => generateKey(keyPath(directory, use)))
 }
 
 /** Reads the keys named by `uses`. @throws Problem `key` */
@@ -62,7 +62,7 @@ export function siteKeysOf(keys: Keys<'statement' | 'log' | 'witness' | 'network
 }
 
 /** Generates a key in a new file with mode 0600. @throws Problem `exists`, `system` */
-export function makeKey(path: string): KeyPair {
+export function generateKey(path: string): KeyPair {
   const seed = new Uint8Array(randomBytes(32))
   try {
     createFile(path, `${toHex(seed)}\n`, 0o600)

@@ -24,7 +24,7 @@ export interface Joined {
  *
  * @throws Problem `untrue`
  */
-export function verifiedAnswer(
+export function verifyJoinResponse(
   response: JoinResponse,
   request: { readonly token: JoinToken; readonly self: SiteName; readonly genesis: string },
 ): { readonly view: Draft<CoreTables>; readonly joined: Joined } {

@@ -14,7 +14,7 @@ import type { MemberKeys } from '../../protocol/rules/ledger/tables.ts'
 import { StoreError } from '../store/store-error.ts'
 import { Problem } from '../system/failure.ts'
 import { createFile, syncDirectory } from '../system/files.ts'
-import { keyPath, makeKey, readKey, type Keys, type runningKeyUses } from './identity.ts'
+import { keyPath, generateKey, readKey, type Keys, type runningKeyUses } from './identity.ts'
 
 const noteName = 'renewal'
 const keysDirectoryName = 'keys'
@@ -73,14 +73,14 @@ export function openRing<Use extends RingUse>(
   const keys = Object.fromEntries(
     uses.map((use) => {
       const path = join(own, `${use}.key`)
-      return [use, existsSync(path) ? readKey(path) : makeKey(path)]
+      return [use, existsSync(path) ? readKey(path) : generateKey(path)]
     }),
   ) as Keys<Use>
   return { directory: own, keys }
 }
 
 /** Stores the ring's note, after which the ring is considered used. */
-export function keepNote(ring: string, note: string): void {
+export function storeRingNote(ring: string, note: string): void {
   createFile(join(ring, noteName), note, 0o600)
 }
 

@@ -16,7 +16,7 @@ import {
   endWork,
   sealEpoch,
   sealRotation,
-  takeRenewal,
+  logRenewal,
 } from '../../protocol/machine/federation/restore.ts'
 import type { CoreTables } from '../../protocol/machine/model/tables.ts'
 import { describeLedgerRefusal, type LedgerRefusal } from '../../protocol/rules/ledger/refusal.ts'
@@ -30,7 +30,7 @@ import { clock } from '../system/clock.ts'
 import { Problem } from '../system/failure.ts'
 import { databaseName } from './enroll.ts'
 import { keyPath, readKey } from './identity.ts'
-import { keepNote, openRing, readRings } from './key-rings.ts'
+import { storeRingNote, openRing, readRings } from './key-rings.ts'
 import { acquireLock } from './lock.ts'
 
 /** The path of a key file, its contents, or the key itself. */
@@ -162,10 +162,10 @@ async function startEpoch(opened: Opened, from: ReadExport | undefined): Promise
     network: own?.keys.network ?? '',
   }
   const genesis = unwrap(sealEpoch(view, root, { keys, at: now }))
-  unwrap(takeRenewal(view, genesis.note))
-  for (const note of late) unwrap(takeRenewal(view, note))
+  unwrap(logRenewal(view, genesis.note))
+  for (const note of late) unwrap(logRenewal(view, note))
   const ended = endWork(view, { now, keepResultsMs: config.staging.keepResultsSeconds * 1_000 })
-  keepNote(ring.directory, genesis.note)
+  storeRingNote(ring.directory, genesis.note)
   await store.commit(view.writes())
   const head = openHead(view)
   raiseMark(join(directory, markName), markOf(head))
@@ -213,7 +213,7 @@ function applyRings({ directory, view }: Opened): string[] {
   const late: string[] = []
   for (const { note, epoch, directory: ring } of readRings(directory)) {
     if (note === undefined) continue
-    const applied = takeRenewal(view, note)
+    const applied = logRenewal(view, note)
     if (applied.ok) continue
     const { epoch: current } = openHead(view)
     if (epoch === current && applied.refusal.reason === 'gap') late.push(note)
@@ -270,7 +270,7 @@ async function changeKeys(opened: Opened): Promise<Rotated> {
   // A note signed by an interrupted run is valid, and no other note may get its number.
   for (const { note, directory: ring } of readRings(directory)) {
     if (note === undefined) continue
-    const applied = takeRenewal(view, note)
+    const applied = logRenewal(view, note)
     if (!applied.ok) throw ringProblem(ring, applied.refusal)
   }
   const isResumed = view.writes().length > 0
@@ -292,8 +292,8 @@ async function changeKeys(opened: Opened): Promise<Rotated> {
       )
     }
     const { note } = unwrap(sealed)
-    unwrap(takeRenewal(view, note))
-    keepNote(ring.directory, note)
+    unwrap(logRenewal(view, note))
+    storeRingNote(ring.directory, note)
   }
   await store.commit(view.writes())
   raiseMarkTo(markPath, markOf(openHead(view)))

@@ -32,7 +32,7 @@ import { openCheckedChunks, type CheckedChunks } from './checked-chunks.ts'
 import { openChunkOwners } from './chunk-owners.ts'
 import { readAll, writeAll } from './confined.ts'
 import { inParallel, openBufferPool, type BufferPool } from './parallel.ts'
-import type { KeepChunk, KeptChunk, ReadChunk, TouchChunk, TouchedChunk } from './small-chunks.ts'
+import type { WriteChunk, WrittenChunk, ReadChunk, TouchChunk, TouchedChunk } from './small-chunks.ts'
 import { smallChunkBytes, splitFile } from './split-file.ts'
 import { spoolFull, StagingError, writeError } from './staging-error.ts'
 
@@ -82,14 +82,14 @@ export interface ChunkStore {
   gc(): Promise<{ readonly chunks: number; readonly bytes: number }>
   usage(): ChunkStoreUsage
   /** Delegates chunk lookups and the I/O of small chunks to `worker`, while it is available. */
-  keepSmallBy(worker: SmallKeeper): void
+  keepSmallBy(worker: SmallChunkWorker): void
   /** Chunk-sized buffers, shared by all staging that uses this store. */
   readonly buffers: BufferPool
 }
 
 /** If a method returns undefined, the store performs the operation itself. */
-export interface SmallKeeper {
-  keep(request: KeepChunk): Promise<KeptChunk | undefined>
+export interface SmallChunkWorker {
+  keep(request: WriteChunk): Promise<WrittenChunk | undefined>
   touch(request: TouchChunk): Promise<TouchedChunk | undefined>
   /** Also returns undefined if the chunk is missing, corrupt or large. */
   read(request: ReadChunk): Promise<Uint8Array | undefined>
@@ -138,7 +138,7 @@ class DirectoryChunkStore implements ChunkStore {
   readonly #busy = new Map<Hash, number>()
   /** Chunks that were used during the current garbage collection. */
   #spared: Set<Hash> | undefined
-  #worker: SmallKeeper | undefined
+  #worker: SmallChunkWorker | undefined
   #collecting: Promise<{ chunks: number; bytes: number }> | undefined
 
   constructor(options: ChunkStoreOptions) {
@@ -255,7 +255,7 @@ class DirectoryChunkStore implements ChunkStore {
     return { bytes: this.#bytes, bytesMax, chunks: this.#count, corrupt: this.#corrupt }
   }
 
-  keepSmallBy(worker: SmallKeeper): void {
+  keepSmallBy(worker: SmallChunkWorker): void {
     this.#worker = worker
   }
 

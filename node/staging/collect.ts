@@ -19,7 +19,7 @@ import { streamNames } from '../../protocol/rules/jobs/results.ts'
 import { codeOf } from '../system/failure.ts'
 import type { ChunkStore } from './chunk-store.ts'
 import { isWithin, openAny, openDirectory, realPathOf } from './confined.ts'
-import { openWanted } from './output-filter.ts'
+import { openOutputFilter } from './output-filter.ts'
 import { storeTree } from './stored-tree.ts'
 import { openTreeBuilder, type BuiltTree, type TreeBuilder } from './tree-builder.ts'
 import { walkTree } from './walk.ts'
@@ -64,7 +64,7 @@ export async function collectTree(
 ): Promise<Collected> {
   const { signal, seenAt, streams = false } = options
   const builder = openTreeBuilder(options)
-  const filter = openWanted(patterns, streams)
+  const filter = openOutputFilter(patterns, streams)
   const roots = [await realPathOf(root), ...(seenAt === undefined ? [] : [seenAt])]
   // Without patterns, the directory need not be searched.
   if (patterns.length > 0)

@@ -2,7 +2,7 @@
 // parent's handle and must not be a link.
 
 import { lstat, opendir, type FileHandle } from 'node:fs/promises'
-import { faultTexts, pathFault } from '../../protocol/rules/jobs/manifest.ts'
+import { pathErrorTexts, pathErrorOf } from '../../protocol/rules/jobs/manifest.ts'
 import { codeOf } from '../system/failure.ts'
 import {
   below,
@@ -15,11 +15,11 @@ import {
 } from './confined.ts'
 import { quoted, StagingError } from './staging-error.ts'
 
-export type Looked =
+export type InspectedPath =
   | { readonly kind: 'file'; readonly bytes: Uint8Array; readonly sizeBytes: number }
-  | { readonly kind: 'directory'; readonly entries: readonly LookedEntry[] }
+  | { readonly kind: 'directory'; readonly entries: readonly InspectedEntry[] }
 
-export interface LookedEntry {
+export interface InspectedEntry {
   readonly name: string
   readonly kind: 'file' | 'directory' | 'other'
   readonly sizeBytes: number
@@ -38,14 +38,14 @@ const namesMax = 100_000
  *
  * @throws PATH_REFUSED if the file does not exist, or is a link or a device
  */
-export async function lookAt(
+export async function inspectPath(
   directory: FileHandle,
   path: string,
   range: { offset: number; bytesMax: number },
-): Promise<Looked> {
+): Promise<InspectedPath> {
   const names = path === '' ? [] : path.split('/')
-  const error = path === '' ? undefined : pathFault(path)
-  if (error !== undefined) throw refused(path, faultTexts[error])
+  const error = path === '' ? undefined : pathErrorOf(path)
+  if (error !== undefined) throw refused(path, pathErrorTexts[error])
   try {
     if (names.length === 0) return await listOf(directory)
     await using parent = await openDirectories(directory, names.slice(0, -1), openDirectory)
@@ -67,13 +67,13 @@ export async function lookAt(
   }
 }
 
-async function listOf(directory: FileHandle): Promise<Looked> {
+async function listOf(directory: FileHandle): Promise<InspectedPath> {
   const names: string[] = []
   for await (const { name } of await opendir(pathOf(directory), { bufferSize: 1_024 })) {
     if (names.push(name) === namesMax) break
   }
   names.sort((a, b) => (a < b ? -1 : 1))
-  const entries: LookedEntry[] = []
+  const entries: InspectedEntry[] = []
   for (const name of names.slice(0, entriesMax)) {
     const stats = await lstat(below(directory, name)).catch(() => undefined)
     if (!stats) continue

@@ -5,9 +5,9 @@
 import { reservedName } from '../../protocol/rules/jobs/manifest.ts'
 import {
   enterName,
-  isHopeless,
+  canPrune,
   matchAtRoot,
-  takenBy,
+  matchingPatterns,
   type MatchState,
   type OutputPattern,
 } from '../../protocol/rules/jobs/output-patterns.ts'
@@ -15,7 +15,7 @@ import { streamNames } from '../../protocol/rules/jobs/results.ts'
 
 type Kind = 'file' | 'directory'
 
-export interface Wanted {
+export interface OutputFilter {
   /** Returns whether `path` or anything below it can match. */
   enters(path: string): boolean
   takes(path: string, kind: Kind): boolean
@@ -27,12 +27,12 @@ export interface Wanted {
   missing(): string[]
 }
 
-export function openWanted(patterns: readonly OutputPattern[], streams: boolean): Wanted {
+export function openOutputFilter(patterns: readonly OutputPattern[], streams: boolean): OutputFilter {
   const states = openMatchStates(patterns)
   const used = new Set<number>()
-  const matching = (path: string, kind: Kind): number[] => takenBy(patterns, states.of(path), kind)
+  const matching = (path: string, kind: Kind): number[] => matchingPatterns(patterns, states.of(path), kind)
   return {
-    enters: (path) => path !== reservedName && !isHopeless(states.of(path)),
+    enters: (path) => path !== reservedName && !canPrune(states.of(path)),
     takes: (path, kind) =>
       !(streams && streamNames.includes(path)) && matching(path, kind).length > 0,
     isShadowed: (path) =>

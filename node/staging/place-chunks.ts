@@ -11,13 +11,13 @@ import { below, type Opened } from './confined.ts'
 import { readChunk } from './small-chunks.ts'
 import {
   directoryIn,
-  held,
-  makeUnlessThere,
+  openScoped,
+  ensureDirectory,
   NotSmall,
   setTime,
-  unlessOdd,
+  tryFastPath,
   writeAll,
-  type Held,
+  type ScopedDescriptor,
 } from './small-files.ts'
 
 export interface PlaceChunks {
@@ -45,14 +45,14 @@ export function placeChunks(root: Opened, { tranche, task, files }: PlaceChunks)
   const byParent = Map.groupBy(files.entries(), ([, { path }]) =>
     path.slice(0, Math.max(0, path.lastIndexOf('/'))),
   )
-  unlessOdd(() => {
+  tryFastPath(() => {
     using parent = directoryIn(root, tranche)
     using directory = directoryIn(parent, task)
     for (const [path, group] of byParent) {
-      unlessOdd(() =>
+      tryFastPath(() =>
         inside(directory, path === '' ? [] : path.split('/'), (at) => {
           for (const [index, file] of group) {
-            if (unlessOdd(() => placeOne(at, file))) left.delete(index)
+            if (tryFastPath(() => placeOne(at, file))) left.delete(index)
           }
         }),
       )
@@ -61,18 +61,18 @@ export function placeChunks(root: Opened, { tranche, task, files }: PlaceChunks)
   return [...left]
 }
 
-function inside(at: Held, [name, ...others]: readonly string[], work: (at: Held) => void): void {
+function inside(at: ScopedDescriptor, [name, ...others]: readonly string[], work: (at: ScopedDescriptor) => void): void {
   if (name === undefined) return work(at)
-  makeUnlessThere(at, name)
+  ensureDirectory(at, name)
   using next = directoryIn(at, name)
   inside(next, others, work)
 }
 
-function placeOne(at: Held, file: PlacedChunk): true {
+function placeOne(at: ScopedDescriptor, file: PlacedChunk): true {
   const { path, mode, hash, source, sizeBytes } = file
   const bytes = readChunk({ path: source, hash })
   if (bytes?.length !== sizeBytes) throw new NotSmall()
-  using created = held(
+  using created = openScoped(
     below(at, path.slice(path.lastIndexOf('/') + 1)),
     O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW,
     mode,

@@ -6,13 +6,13 @@
 
 import { constants, fstatSync, readdirSync } from 'node:fs'
 import type { Hash } from '../../protocol/base/ids.ts'
-import { pathFault, reservedName, type ManifestFile } from '../../protocol/rules/jobs/manifest.ts'
+import { pathErrorOf, reservedName, type ManifestFile } from '../../protocol/rules/jobs/manifest.ts'
 import { parseOutputPatterns } from '../../protocol/rules/jobs/output-patterns.ts'
 import { streamNames } from '../../protocol/rules/jobs/results.ts'
 import { codeOf } from '../system/failure.ts'
 import { below, O_PATH, pathOf, type Opened } from './confined.ts'
-import { openWanted, type Wanted } from './output-filter.ts'
-import { directoryIn, held, NotSmall, readSmallFile, unlessOdd, type Held } from './small-files.ts'
+import { openOutputFilter, type OutputFilter } from './output-filter.ts'
+import { directoryIn, openScoped, NotSmall, readSmallFile, tryFastPath, type ScopedDescriptor } from './small-files.ts'
 import { walkEntriesMax } from './walk.ts'
 
 export interface CollectPart {
@@ -53,7 +53,7 @@ class Part implements ResultPart {
 }
 
 interface Walk {
-  readonly wanted: Wanted
+  readonly wanted: OutputFilter
   entries: number
   part: Part
 }
@@ -65,7 +65,7 @@ export function openResultParts(root: Opened): {
   const start = ({ walk: id, tranche, task, patterns: globs }: CollectPart) => {
     const patterns = parseOutputPatterns(globs)
     if (!patterns.ok) throw new NotSmall()
-    const walk = { wanted: openWanted(patterns.value, true), entries: 0, part: new Part() }
+    const walk = { wanted: openOutputFilter(patterns.value, true), entries: 0, part: new Part() }
     const started = { walk, steps: steps(root, walk, [tranche, String(task)]) }
     walks.set(id, started)
     return started
@@ -81,7 +81,7 @@ export function openResultParts(root: Opened): {
         end(request.walk)
         return undefined
       }
-      const part = unlessOdd((): ResultPart => {
+      const part = tryFastPath((): ResultPart => {
         const { walk, steps: rest } = walks.get(request.walk) ?? start(request)
         const done = rest.next().done === true
         const { files, chunks, directories, large } = walk.part
@@ -107,7 +107,7 @@ function* steps(
   using own = directoryIn(directory, reservedName)
   for (const name of streamNames) {
     try {
-      using found = held(below(own, name), O_PATH | O_NOFOLLOW)
+      using found = openScoped(below(own, name), O_PATH | O_NOFOLLOW)
       addFile(walk, found, { path: name, names: [reservedName, name] })
     } catch (error) {
       if (codeOf(error) !== 'ENOENT') throw error
@@ -117,7 +117,7 @@ function* steps(
 
 function* gather(
   walk: Walk,
-  directory: Held,
+  directory: ScopedDescriptor,
   above: readonly string[],
 ): Generator<undefined, void> {
   const { wanted } = walk
@@ -134,8 +134,8 @@ function* gather(
     const names = [...above, name]
     const path = names.join('/')
     if (!wanted.enters(path)) continue
-    if (!Buffer.from(name).equals(entry) || pathFault(path)) throw new NotSmall()
-    using found = held(below(directory, entry), O_PATH | O_NOFOLLOW)
+    if (!Buffer.from(name).equals(entry) || pathErrorOf(path)) throw new NotSmall()
+    using found = openScoped(below(directory, entry), O_PATH | O_NOFOLLOW)
     const stats = fstatSync(found.fd)
     if (stats.isDirectory()) {
       using inner = directoryIn(directory, entry)
@@ -147,7 +147,7 @@ function* gather(
 
 function addFile(
   { part, wanted }: Walk,
-  found: Held,
+  found: ScopedDescriptor,
   file: { path: string; names: readonly string[] },
 ): void {
   const stats = fstatSync(found.fd)

@@ -19,7 +19,7 @@ import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Hash } from '../../protocol/base/ids.ts'
 import { codeOf } from '../system/failure.ts'
 
-export interface KeepChunk {
+export interface WriteChunk {
   readonly path: string
   /** A unique path on the same file system, used until the file is complete. */
   readonly partial: string
@@ -28,7 +28,7 @@ export interface KeepChunk {
   readonly atMs: number
 }
 
-export interface KeptChunk {
+export interface WrittenChunk {
   readonly ino: number
   /** False if a chunk of this length already existed. */
   readonly isNew: boolean
@@ -89,7 +89,7 @@ export function touchChunk({ path, atMs }: TouchChunk): TouchedChunk | undefined
  * Stores a chunk. Returns undefined on failure, in which case only the partial file may have
  * changed.
  */
-export function keepChunk({ path, partial, bytes, atMs }: KeepChunk): KeptChunk | undefined {
+export function writeChunk({ path, partial, bytes, atMs }: WriteChunk): WrittenChunk | undefined {
   try {
     const found = statSync(path, { throwIfNoEntry: false })
     if (found && found.size !== bytes.length) return undefined

@@ -6,14 +6,14 @@
 // to the general path. An idle thread does not keep the process alive.
 
 import { Worker } from 'node:worker_threads'
-import type { SmallKeeper } from './chunk-store.ts'
+import type { SmallChunkWorker } from './chunk-store.ts'
 import type { Opened } from './confined.ts'
 import type { PlaceChunks } from './place-chunks.ts'
 import type { CollectPart, ResultPart } from './result-parts.ts'
 import type { SmallRequest, SmallResponse } from './small-files-worker.ts'
 import type { CollectSmall, PlaceSmall, SmallTree } from './small-files.ts'
 
-export interface SmallFiles extends SmallKeeper {
+export interface SmallFiles extends SmallChunkWorker {
   /** Returns the tasks that are left to the general path. */
   place(request: PlaceSmall): Promise<readonly number[]>
   /** Returns the indexes in `files` of the files that are left to the general path. */

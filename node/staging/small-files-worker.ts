@@ -4,11 +4,11 @@ import { parentPort, workerData } from 'node:worker_threads'
 import { placeChunks, type PlaceChunks } from './place-chunks.ts'
 import { openResultParts, type CollectPart, type ResultPart } from './result-parts.ts'
 import {
-  keepChunk,
+  writeChunk,
   readChunk,
   touchChunk,
-  type KeepChunk,
-  type KeptChunk,
+  type WriteChunk,
+  type WrittenChunk,
   type ReadChunk,
   type TouchChunk,
   type TouchedChunk,
@@ -28,7 +28,7 @@ export type SmallRequest =
   | ({ readonly kind: 'part' } & CollectPart)
   | { readonly kind: 'remove'; readonly tranche: string; readonly tasks: readonly number[] }
   | ({ readonly kind: 'placeChunks' } & PlaceChunks)
-  | ({ readonly kind: 'keep' } & KeepChunk)
+  | ({ readonly kind: 'keep' } & WriteChunk)
   | ({ readonly kind: 'touch' } & TouchChunk)
   | ({ readonly kind: 'read' } & ReadChunk)
 
@@ -36,7 +36,7 @@ export type SmallResponse =
   | readonly number[]
   | SmallTree
   | ResultPart
-  | KeptChunk
+  | WrittenChunk
   | TouchedChunk
   | Uint8Array
   | undefined
@@ -58,7 +58,7 @@ function handle(request: SmallRequest): SmallResponse {
     case 'placeChunks':
       return placeChunks(root, request)
     case 'keep':
-      return keepChunk(request)
+      return writeChunk(request)
     case 'touch':
       return touchChunk(request)
     case 'read':

@@ -31,7 +31,7 @@ import type { Hash } from '../../protocol/base/ids.ts'
 import { utimeOf } from '../../protocol/rules/jobs/file-attributes.ts'
 import {
   packTree,
-  pathFault,
+  pathErrorOf,
   reservedName,
   withoutAttributes,
   type Manifest,
@@ -41,7 +41,7 @@ import { parseOutputPatterns } from '../../protocol/rules/jobs/output-patterns.t
 import { streamNames } from '../../protocol/rules/jobs/results.ts'
 import { codeOf } from '../system/failure.ts'
 import { below, O_PATH, pathOf, type Opened } from './confined.ts'
-import { openWanted, type Wanted } from './output-filter.ts'
+import { openOutputFilter, type OutputFilter } from './output-filter.ts'
 import { manifestFrom, withTime } from './tree-builder.ts'
 
 export interface SmallFile {
@@ -92,7 +92,7 @@ const collectedBytes = 2 * 1024 * 1024
 export const collectedEntries = 1_024
 
 /** An open file or directory, closed at the end of its block. */
-export interface Held extends Opened, Disposable {}
+export interface ScopedDescriptor extends Opened, Disposable {}
 
 /** Thrown to abandon the fast path. */
 export class NotSmall extends Error {}
@@ -101,17 +101,17 @@ const { O_CREAT, O_DIRECTORY, O_EXCL, O_NOCTTY, O_NOFOLLOW, O_NONBLOCK } = const
 const { O_RDONLY, O_WRONLY } = constants
 
 /** Opens a descriptor for a `using` declaration. */
-export function held(path: string | Buffer, flags: number, mode?: number): Held {
+export function openScoped(path: string | Buffer, flags: number, mode?: number): ScopedDescriptor {
   const fd = openSync(path, flags, mode)
   return { fd, [Symbol.dispose]: () => closeSync(fd) }
 }
 
-export function directoryIn(at: Opened, name: string | Buffer): Held {
-  return held(below(at, name), O_PATH | O_DIRECTORY | O_NOFOLLOW)
+export function directoryIn(at: Opened, name: string | Buffer): ScopedDescriptor {
+  return openScoped(below(at, name), O_PATH | O_DIRECTORY | O_NOFOLLOW)
 }
 
 /** Runs `work`; returns undefined if it throws NotSmall or a system error. Bugs are rethrown. */
-export function unlessOdd<T>(work: () => T): T | undefined {
+export function tryFastPath<T>(work: () => T): T | undefined {
   try {
     return work()
   } catch (error) {
@@ -125,20 +125,20 @@ export function placeSmall(root: Opened, request: PlaceSmall): number[] {
   const { tranche, tasks, files, freeBytesMin } = request
   const bytes = files.reduce((sum, file) => sum + file.bytes.length, 0) * tasks.length
   const all = tasks.map(({ task }) => task)
-  const done = unlessOdd(() => {
+  const done = tryFastPath(() => {
     const { bavail, bsize } = statfsSync(pathOf(root))
     if (bytes + freeBytesMin > bavail * bsize) throw new NotSmall()
-    makeUnlessThere(root, tranche)
+    ensureDirectory(root, tranche)
     using parent = directoryIn(root, tranche)
     // The umask may have left the directory inaccessible to the account.
     if (request.account) chmodSync(pathOf(parent), 0o711)
-    return tasks.map((one) => unlessOdd(() => placeOne(parent, one, request)) === true)
+    return tasks.map((one) => tryFastPath(() => placeOne(parent, one, request)) === true)
   })
   return all.filter((_, index) => done?.[index] !== true)
 }
 
 function placeOne(
-  parent: Held,
+  parent: ScopedDescriptor,
   { task, files }: PlaceSmall['tasks'][number],
   request: PlaceSmall,
 ): boolean {
@@ -153,7 +153,7 @@ function placeOne(
   for (const file of [...request.files, ...files]) {
     const names = file.path.split('/')
     inside(directory, names.slice(0, -1), createdPaths, (at) => {
-      using created = held(
+      using created = openScoped(
         below(at, names.at(-1)!),
         O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW,
         file.mode,
@@ -180,10 +180,10 @@ function placeOne(
 
 /** Runs `work` in a subdirectory, creating any missing directories along the path. */
 function inside(
-  at: Held,
+  at: ScopedDescriptor,
   [name, ...others]: readonly string[],
   createdPaths: Set<string>,
-  work: (at: Held) => void,
+  work: (at: ScopedDescriptor) => void,
   before = '',
 ): void {
   if (name === undefined) return work(at)
@@ -196,7 +196,7 @@ function inside(
   inside(next, others, createdPaths, work, `${path}/`)
 }
 
-export function makeUnlessThere(at: Opened, name: string): void {
+export function ensureDirectory(at: Opened, name: string): void {
   try {
     mkdirSync(below(at, name), 0o755)
   } catch (error) {
@@ -204,18 +204,18 @@ export function makeUnlessThere(at: Opened, name: string): void {
   }
 }
 
-export function writeAll({ fd }: Held, bytes: Uint8Array): void {
+export function writeAll({ fd }: ScopedDescriptor, bytes: Uint8Array): void {
   for (let done = 0; done < bytes.length;) {
     done += writeSync(fd, bytes, done, bytes.length - done, done)
   }
 }
 
-export function setTime({ fd }: Held, epochUs: number | undefined): void {
+export function setTime({ fd }: ScopedDescriptor, epochUs: number | undefined): void {
   if (epochUs !== undefined) futimesSync(fd, utimeOf(epochUs), utimeOf(epochUs))
 }
 
 interface Gathering {
-  readonly wanted: Wanted
+  readonly wanted: OutputFilter
   readonly files: Map<string, ManifestFile>
   readonly directories: Set<string>
   readonly chunks: Map<Hash, Uint8Array>
@@ -229,7 +229,7 @@ export function collectSmall(root: Opened, request: CollectSmall): SmallTree | u
   const patterns = parseOutputPatterns(globs)
   if (!patterns.ok) return undefined
   const all: Gathering = {
-    wanted: openWanted(patterns.value, true),
+    wanted: openOutputFilter(patterns.value, true),
     files: new Map(),
     directories: new Set(),
     chunks: new Map(),
@@ -237,7 +237,7 @@ export function collectSmall(root: Opened, request: CollectSmall): SmallTree | u
     bytes: 0,
     entries: 0,
   }
-  return unlessOdd(() => {
+  return tryFastPath(() => {
     using parent = directoryIn(root, tranche)
     using directory = directoryIn(parent, String(task))
     if (globs.length > 0) gather(all, directory, '')
@@ -255,10 +255,10 @@ export function collectSmall(root: Opened, request: CollectSmall): SmallTree | u
 }
 
 /** Adds a stream if it exists. A scheduler may write both streams to one file. */
-function addStream(all: Gathering, own: Held, name: string): void {
-  let found: Held
+function addStream(all: Gathering, own: ScopedDescriptor, name: string): void {
+  let found: ScopedDescriptor
   try {
-    found = held(below(own, name), O_PATH | O_NOFOLLOW)
+    found = openScoped(below(own, name), O_PATH | O_NOFOLLOW)
   } catch (error) {
     if (codeOf(error) === 'ENOENT') return
     throw error
@@ -267,7 +267,7 @@ function addStream(all: Gathering, own: Held, name: string): void {
   addFile(all, stream, name)
 }
 
-function gather(all: Gathering, directory: Held, path: string): void {
+function gather(all: Gathering, directory: ScopedDescriptor, path: string): void {
   const names = readdirSync(pathOf(directory), { encoding: 'buffer' })
   if (names.length === 0 && path !== '' && all.wanted.takes(path, 'directory')) {
     all.directories.add(path)
@@ -277,8 +277,8 @@ function gather(all: Gathering, directory: Held, path: string): void {
     if (++all.entries > collectedEntries) throw new NotSmall()
     const child = `${path === '' ? '' : `${path}/`}${name.toString()}`
     if (!all.wanted.enters(child)) continue
-    if (!Buffer.from(name.toString()).equals(name) || pathFault(child)) throw new NotSmall()
-    using found = held(below(directory, name), O_PATH | O_NOFOLLOW)
+    if (!Buffer.from(name.toString()).equals(name) || pathErrorOf(child)) throw new NotSmall()
+    using found = openScoped(below(directory, name), O_PATH | O_NOFOLLOW)
     const stats = fstatSync(found.fd)
     if (stats.isDirectory()) {
       using inner = directoryIn(directory, name)
@@ -288,7 +288,7 @@ function gather(all: Gathering, directory: Held, path: string): void {
   }
 }
 
-function addFile(all: Gathering, found: Held, path: string): void {
+function addFile(all: Gathering, found: ScopedDescriptor, path: string): void {
   const stats = fstatSync(found.fd)
   all.bytes += stats.size
   if (all.bytes > all.bytesMax) throw new NotSmall()
@@ -298,7 +298,7 @@ function addFile(all: Gathering, found: Held, path: string): void {
 
 /** Reads a file of at most one chunk and adds its bytes to `chunks`. */
 export function readSmallFile(
-  found: Held,
+  found: ScopedDescriptor,
   {
     path,
     stats,
@@ -313,7 +313,7 @@ export function readSmallFile(
   if ((mode & constants.S_IFMT) !== constants.S_IFREG) throw new NotSmall()
   const executable = (mode & 0o100) === 0 ? 0 : 1
   if (size === 0) return withTime({ path, executable, sizeBytes: size, chunks: [] }, stats)
-  using open = held(pathOf(found), O_RDONLY | O_NONBLOCK | O_NOCTTY)
+  using open = openScoped(pathOf(found), O_RDONLY | O_NONBLOCK | O_NOCTTY)
   const bytes = new Uint8Array(size)
   const after = readSync(open.fd, bytes) === size ? fstatSync(open.fd) : undefined
   if (after?.size !== size || after.mtimeMs !== mtimeMs) throw new NotSmall()
@@ -327,16 +327,16 @@ export function removeSmall(
   root: Opened,
   { tranche, tasks }: { tranche: string; tasks: readonly number[] },
 ): number[] {
-  const left = unlessOdd(() => {
+  const left = tryFastPath(() => {
     using parent = directoryIn(root, tranche)
-    return tasks.filter((task) => unlessOdd(() => removeOne(parent, String(task), 0)) !== true)
+    return tasks.filter((task) => tryFastPath(() => removeOne(parent, String(task), 0)) !== true)
   })
   return left ?? [...tasks]
 }
 
 const depthMax = 8
 
-function removeOne(parent: Held, name: string | Buffer, depth: number): true {
+function removeOne(parent: ScopedDescriptor, name: string | Buffer, depth: number): true {
   {
     using directory = directoryIn(parent, name)
     const entries = readdirSync(pathOf(directory), { encoding: 'buffer', withFileTypes: true })

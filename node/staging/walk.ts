@@ -8,7 +8,7 @@
 import type { Dir, Stats } from 'node:fs'
 import { opendir, readlink, type FileHandle } from 'node:fs/promises'
 import { limits } from '../../protocol/base/limits.ts'
-import { faultTexts, pathFault } from '../../protocol/rules/jobs/manifest.ts'
+import { pathErrorTexts, pathErrorOf } from '../../protocol/rules/jobs/manifest.ts'
 import type { UnreturnedReason } from '../../protocol/rules/jobs/unreturned.ts'
 import { codeOf } from '../system/failure.ts'
 import { below, isWithin, openAny, openFollowing, pathOf, realPathOf } from './confined.ts'
@@ -115,9 +115,9 @@ function childPath(walk: Walk, path: string, name: Buffer): string | undefined {
     walk.problem({ path: child, reason: 'name', problem })
     return undefined
   }
-  const error = pathFault(child)
+  const error = pathErrorOf(child)
   if (error === undefined) return child
-  walk.problem({ path: child, reason: 'name', problem: `${faultTexts[error]}; rename it` })
+  walk.problem({ path: child, reason: 'name', problem: `${pathErrorTexts[error]}; rename it` })
   return undefined
 }
 

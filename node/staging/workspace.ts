@@ -41,7 +41,7 @@ import {
   readAll,
   reopenForReading,
 } from './confined.ts'
-import { lookAt, type Looked } from './inspect.ts'
+import { inspectPath, type InspectedPath } from './inspect.ts'
 import { placeTree } from './place.ts'
 import { removeTree } from './removal.ts'
 import { openSmallFiles } from './small-files-thread.ts'
@@ -91,7 +91,7 @@ export interface Workspace {
     directory: string,
     path: string,
     range: { offset: number; bytesMax: number },
-  ): Promise<Looked>
+  ): Promise<InspectedPath>
   /** Transfers ownership of a job's directory and its contents to an account. Requires root. */
   give(directory: string, account: { readonly uid: number; readonly gid: number }): Promise<void>
   /** Removes a job's directory, and the tranche's directory once it is empty. Idempotent. */
@@ -258,7 +258,7 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
       opened(directory, (handle) =>
         peekFile(handle, stream, { offset, bytesMax: Math.min(bytesMax, peekBytesMax) }),
       ),
-    look: (directory, path, range) => opened(directory, (handle) => lookAt(handle, path, range)),
+    look: (directory, path, range) => opened(directory, (handle) => inspectPath(handle, path, range)),
     async give(directory, account) {
       // The account must be able to reach its directory, but not to list the others.
       await chmod(pathOf(root), 0o711)

@@ -19,7 +19,7 @@ import { dirname, join } from 'node:path'
 import { syncDirectory } from '../system/files.ts'
 import { StoreError } from './store-error.ts'
 
-export interface KeptFiles {
+export interface PreservedFiles {
   /** Deletes the preserved files, after the database was opened intact. */
   drop(): void
   /** Restores the database to its original state, now or at the next open. It must be closed. */
@@ -54,7 +54,7 @@ export function findDatabase(directory: string): boolean {
 }
 
 /** Preserves the files as hard links. Does nothing if the file system does not support them. */
-export function keepFiles(directory: string): KeptFiles {
+export function preserveFiles(directory: string): PreservedFiles {
   const preserved = preservedPath(directory)
   const isOlder = existsSync(preserved)
   if (!isOlder) linkAll(directory, preserved)

@@ -13,7 +13,7 @@ import { integer, record, shaped } from '../../protocol/base/shape.ts'
 import type { Tables, Write } from '../../protocol/base/tables.ts'
 import { syncDirectory } from '../system/files.ts'
 import { commitCountPath, openCommitCount, type CommitCount } from './commit-count.ts'
-import { findDatabase, keepFiles, type KeptFiles } from './database-files.ts'
+import { findDatabase, preserveFiles, type PreservedFiles } from './database-files.ts'
 import {
   boundsOf,
   hotStoredTables,
@@ -62,12 +62,12 @@ export interface OpenOptions {
  * CORRUPT, QUARANTINE, VERSION, DISK_FULL, STORE_FAILED.
  */
 export async function openStore(directory: string, options: OpenOptions = {}): Promise<Store> {
-  let preserved: KeptFiles | undefined
+  let preserved: PreservedFiles | undefined
   let database: Level | undefined
   let commits: CommitCount | undefined
   try {
     const exists = findDatabase(directory)
-    preserved = exists ? keepFiles(directory) : undefined
+    preserved = exists ? preserveFiles(directory) : undefined
     database = new Level(directory, {
       keyEncoding: 'utf8',
       valueEncoding: 'utf8',

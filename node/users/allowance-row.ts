@@ -2,8 +2,8 @@
 // remaining.
 
 import { monthAfter, monthOf, monthStart } from '../../protocol/base/months.ts'
-import { strandedHolds, withoutResting } from '../../protocol/machine/home/users/allocations.ts'
-import { allowanceFor, givenAway } from '../../protocol/machine/home/users/allowances.ts'
+import { strandedHolds, withoutSuspended } from '../../protocol/machine/home/users/allocations.ts'
+import { allowanceFor, grantedToOthers } from '../../protocol/machine/home/users/allowances.ts'
 import { documentNow } from '../../protocol/machine/model/current-job.ts'
 import type { Job } from '../../protocol/machine/model/home-records.ts'
 import { monthsOfPeriod, slicedProject } from '../../protocol/rules/jobs/users/allowance.ts'
@@ -35,7 +35,7 @@ export function allowanceRow(
     },
     standing,
   } = found
-  const granted = givenAway(context, found.payer)
+  const granted = grantedToOthers(context, found.payer)
   const next = monthAfter(monthsOfPeriod(period, context.now).at(-1)!)
   return {
     ...(isProject && { project: name }),
@@ -92,7 +92,7 @@ function slicesRow(
   const all = [...view.entries('ledgerGrants')]
     .map(([, grant]) => grant)
     .filter((grant) => grant.grantee === self.site && isSameProject(grant.name, project))
-  const slices = withoutResting(
+  const slices = withoutSuspended(
     view,
     all.filter(({ untilEpochMs }) => untilEpochMs > now),
   )

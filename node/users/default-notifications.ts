@@ -7,7 +7,7 @@ import {
   type NoticeConstraints,
 } from '../../protocol/rules/jobs/constraints.ts'
 import { mailRuleText, recipientsOf } from '../config/mail-recipients.ts'
-import { choicesOf, choose } from './preferences.ts'
+import { readPreferences, setPreference } from './preferences.ts'
 
 /**
  * Name of the user preference. Its value is the comma-separated event kinds, a space, and the
@@ -15,8 +15,8 @@ import { choicesOf, choose } from './preferences.ts'
  */
 const name = 'notices'
 
-export function usualNotices(directory: string, user: string): NoticeConstraints {
-  const [kinds = '', to = ''] = (choicesOf(directory, user)[name] ?? '').split(' ')
+export function defaultNotifications(directory: string, user: string): NoticeConstraints {
+  const [kinds = '', to = ''] = (readPreferences(directory, user)[name] ?? '').split(' ')
   const notify = everyNoticeKind.filter((kind) => kinds.split(',').includes(kind))
   return { ...(notify.length > 0 && { notify }), ...(mailAddresses.test(to) && { notify_to: to }) }
 }
@@ -26,12 +26,12 @@ export function usualNotices(directory: string, user: string): NoticeConstraints
  *
  * @param domains the domains to which the site sends mail
  */
-export function constraintNotices(
+export function setDefaultNotifications(
   directory: string,
   user: string,
   { notify = [], notify_to: to = '' }: NoticeConstraints,
   domains: readonly string[],
 ): Outcome<void, string> {
   if (recipientsOf({ user, to }, domains).rejected.length > 0) return refuse(mailRuleText(domains))
-  return choose(directory, user, { name, value: `${notify.join(',')} ${to}`.trimEnd() })
+  return setPreference(directory, user, { name, value: `${notify.join(',')} ${to}`.trimEnd() })
 }

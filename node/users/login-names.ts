@@ -8,7 +8,7 @@ import { viewOf } from '../loop/tables.ts'
 import { accountNamed, type Login } from './login-proof.ts'
 
 /** Returns why the login may not use the claimed user name, or undefined if it may. */
-export async function whyNotNamed(
+export async function checkUserName(
   tables: Tables,
   { user: login, account }: Login,
   { user, key }: User,

@@ -33,7 +33,7 @@ export interface Login {
 }
 
 /** Reads and deletes the proof file at `path`, and returns its owner and content. */
-export async function loginBehind(path: string): Promise<Outcome<Login, string>> {
+export async function readLoginProof(path: string): Promise<Outcome<Login, string>> {
   const read = readProof(path)
   try {
     rmSync(path, { force: true })

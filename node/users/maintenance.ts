@@ -9,13 +9,13 @@ import type { Users } from './users.ts'
 
 const intervalMs = 60_000
 
-export interface UsersUpkeep {
+export interface UserMaintenance {
   /** Starts a round immediately, for example after a reload. */
   look(): void
   stop(): void
 }
 
-export function openUsersUpkeep({
+export function openUserMaintenance({
   people,
   chunks,
   directory,
@@ -25,7 +25,7 @@ export function openUsersUpkeep({
   readonly chunks: ChunkStore
   readonly directory: string
   readonly logger: Logger
-}): UsersUpkeep {
+}): UserMaintenance {
   let isStopped = false
   let reported = ''
   const round = async (): Promise<void> => {

@@ -19,7 +19,7 @@ import type { Loop } from '../loop/loop.ts'
 import { refusalOf } from '../loop/refusals.ts'
 import { get, viewOf } from '../loop/tables.ts'
 import type { Watchers } from '../loop/watchers.ts'
-import { choicesDirectory } from '../site/backup.ts'
+import { preferencesDirectory } from '../site/backup.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { clock } from '../system/clock.ts'
 import { entropy } from '../system/entropy.ts'
@@ -40,7 +40,7 @@ const listedMax = 100
  */
 const erasureMark = 'erasure-pending'
 
-export async function forgetUser(
+export async function removeUser(
   { loop, watchers }: Parts,
   user: string,
   { cancels }: { readonly cancels: boolean },
@@ -79,7 +79,7 @@ export async function eraseUser(
     loop.push({ kind: 'userErased', request, user, pseudonym }),
   )
   if (response.kind !== 'done') return refusalOf(response)
-  for (const subdirectory of [choicesDirectory, ownTemplatesDirectory]) {
+  for (const subdirectory of [preferencesDirectory, ownTemplatesDirectory]) {
     rmSync(join(directory, subdirectory, `${user}.json`), { force: true })
   }
   writeFileSync(join(directory, erasureMark), '')

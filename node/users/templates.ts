@@ -63,7 +63,7 @@ export function changeTemplates(
   user: string,
   change: TemplateChange,
 ): Outcome<void, string> {
-  const left = changed(ownTemplates(directory, user), change)
+  const left = applyTemplateChange(ownTemplates(directory, user), change)
   const text = JSON.stringify(left)
   if (left.length > ownMax || Buffer.byteLength(text) > ownBytesMax) {
     return refuse('the storage limit for templates is reached; delete some first')
@@ -73,7 +73,7 @@ export function changeTemplates(
   return ok(undefined)
 }
 
-export function changed(
+export function applyTemplateChange(
   all: readonly NamedTemplate[],
   { was, name, template }: TemplateChange,
 ): readonly NamedTemplate[] {

@@ -36,10 +36,10 @@ import { clock } from '../system/clock.ts'
 import { entropy } from '../system/entropy.ts'
 import { allowanceRow, nearlySpentFor, withNearlySpent } from './allowance-row.ts'
 import { openGroups } from './groups.ts'
-import { whyNotNamed } from './login-names.ts'
-import { loginBehind, removeStrayFiles } from './login-proof.ts'
+import { checkUserName } from './login-names.ts'
+import { readLoginProof, removeStrayFiles } from './login-proof.ts'
 import { projectRows } from './project-rows.ts'
-import { forgetUser, holdJobsOfFormerMembers } from './remove-user.ts'
+import { removeUser, holdJobsOfFormerMembers } from './remove-user.ts'
 import { isSshSigned } from './ssh-proof.ts'
 
 const nonceMs = 60_000
@@ -98,7 +98,7 @@ export interface Users {
 }
 
 /** Creates the directory for login proofs. Users can create files in it but cannot list it. */
-export function makeUsersDirectory(directory: string, socketPath: string): void {
+export function createProofDirectory(directory: string, socketPath: string): void {
   const path = join(directory, 'people')
   mkdirSync(path, { recursive: true })
   chownSync(path, -1, statSync(socketPath).gid)
@@ -258,7 +258,7 @@ export function openUsers(parts: UsersParts): Users {
       if (until === undefined || until < clock.now()) {
         return refused('no_proof', 'the nonce is unknown or has expired; request a new one')
       }
-      const login = await loginBehind(join(directory, 'people', nonce))
+      const login = await readLoginProof(join(directory, 'people', nonce))
       if (!login.ok) return refused('no_proof', login.refusal)
       const { user, account, text } = login.value
       const identity = readUser(text)
@@ -266,7 +266,7 @@ export function openUsers(parts: UsersParts): Users {
       if (identity.value.nonce !== nonce || identity.value.site !== site) {
         return refused('no_proof', 'the proof file was written for another request')
       }
-      const nameError = await whyNotNamed(loop.tables, login.value, identity.value)
+      const nameError = await checkUserName(loop.tables, login.value, identity.value)
       if (nameError !== undefined) return refused('not_yours', nameError)
       return prove(identity.value, {
         how: 'login',
@@ -276,7 +276,7 @@ export function openUsers(parts: UsersParts): Users {
     },
     bind,
     async forget(user, options) {
-      const done = await forgetUser(parts, user, options)
+      const done = await removeUser(parts, user, options)
       if (done.ok) await this.recheckMembers()
       return done
     },

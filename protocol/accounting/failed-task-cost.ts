@@ -4,7 +4,7 @@
 import { mulDivDown } from '../base/units.ts'
 
 /** Totals for one set of tasks. */
-export interface Shared {
+export interface TaskTotals {
   readonly tasks: number
   readonly failed: number
   readonly coreSeconds: number
@@ -14,7 +14,7 @@ export interface Shared {
   readonly amount: bigint
 }
 
-export function lostOf({ tasks, failed, coreSeconds, failedSeconds, amount }: Shared): bigint {
+export function failedTaskCost({ tasks, failed, coreSeconds, failedSeconds, amount }: TaskTotals): bigint {
   if (failed === 0 || tasks === 0) return 0n
   return failedSeconds === undefined || coreSeconds === 0
     ? mulDivDown(amount, BigInt(failed), BigInt(tasks))

@@ -12,7 +12,7 @@ export interface LoggedStatement {
 }
 
 /** Identifies a logged statement. `at` is the author's timestamp, in epoch ms. */
-export interface SaidAt {
+export interface StatementRef {
   readonly index: number
   readonly sid: Sid
   readonly kind: StatementKind
@@ -22,7 +22,7 @@ export interface SaidAt {
 
 /** A usage statement. Its totals are cumulative for the hold. */
 export interface Claim {
-  readonly said: SaidAt
+  readonly said: StatementRef
   readonly amount: Microcredits
   readonly final: 0 | 1
   readonly usage: Usage
@@ -31,7 +31,7 @@ export interface Claim {
 /** The state of a credit hold as of the current entry. */
 export interface HoldHistory {
   readonly sid: Sid
-  readonly asked: SaidAt
+  readonly asked: StatementRef
   readonly contract: Sid
   readonly terms: ContractOffer
   readonly home: SiteName
@@ -57,7 +57,7 @@ export interface HoldHistory {
   /** When the home first accepted or contested the entire final usage, in epoch ms. */
   readonly answeredEpochMs: number | undefined
   /** The arbiter's latest ruling. */
-  readonly ruled: { readonly amount: Microcredits; readonly said: SaidAt } | undefined
+  readonly ruled: { readonly amount: Microcredits; readonly said: StatementRef } | undefined
   readonly state: 'asked' | 'held' | 'done' | 'void' | 'declined'
 }
 
@@ -67,18 +67,18 @@ export type HistoryEvent =
   /** The home's debt to the host grew, or an allocation paid the amount. */
   | {
       readonly kind: 'accepted'
-      readonly said: SaidAt
+      readonly said: StatementRef
       readonly hold: HoldHistory
       readonly claim: Claim
       readonly moved: Microcredits
       /** The part of the claim's usage that was not covered before. */
       readonly used: Usage
     }
-  | { readonly kind: 'ended'; readonly said: SaidAt; readonly hold: HoldHistory }
+  | { readonly kind: 'ended'; readonly said: StatementRef; readonly hold: HoldHistory }
   | ({ readonly kind: 'settled' } & Settled)
   | {
       readonly kind: 'accused'
-      readonly said: SaidAt
+      readonly said: StatementRef
       readonly accused: SiteName
       readonly epoch: number
       readonly proof: string
@@ -86,7 +86,7 @@ export type HistoryEvent =
 
 /** An external payment or a forgiven debt, which reduces what the debtor owes. */
 export interface Settled {
-  readonly said: SaidAt
+  readonly said: StatementRef
   readonly creditor: SiteName
   readonly debtor: SiteName
   readonly amount: Microcredits

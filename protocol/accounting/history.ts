@@ -29,7 +29,7 @@ import type {
   HistoryEvent,
   HoldHistory,
   PairSums,
-  SaidAt,
+  StatementRef,
   Settled,
 } from './history-types.ts'
 
@@ -40,7 +40,7 @@ export type {
   HoldHistory,
   LoggedStatement,
   PairSums,
-  SaidAt,
+  StatementRef,
   Settled,
 } from './history-types.ts'
 
@@ -79,7 +79,7 @@ export function openHistory(log: SiteName): History {
     take({ index, sid, statement }) {
       if (statement.kind === 'federation') return []
       const { kind, from: by, at } = statement
-      const said: SaidAt = { index, sid, kind, by, at }
+      const said: StatementRef = { index, sid, kind, by, at }
       if (statement.kind === 'grant') authorities.set(sid, by)
       if (statement.kind === 'evidence') {
         const { accused, epoch, proof } = statement
@@ -103,7 +103,7 @@ function isBetweenSites(statement: Statement): statement is PairStatement {
 function replayPairStatement(
   accounts: Accounts,
   statement: PairStatement,
-  said: SaidAt,
+  said: StatementRef,
 ): HistoryEvent[] {
   accounts.newest.set(directionKey(statement.from, statement.to), statement.at)
   switch (statement.kind) {
@@ -142,7 +142,7 @@ function replayPairStatement(
 function offerTerms(
   accounts: Accounts,
   offer: StatementOf<'contract'> & ContractOffer,
-  { sid, at }: SaidAt,
+  { sid, at }: StatementRef,
 ): void {
   const direction = directionKey(offer.from, offer.to)
   const offers = accounts.terms.get(direction) ?? new Map<Sid, typeof offer>()
@@ -166,7 +166,7 @@ function update(
 function requestHold(
   accounts: Accounts,
   request: StatementOf<'hold'>,
-  said: SaidAt,
+  said: StatementRef,
 ): HistoryEvent[] {
   const terms = accounts.terms.get(directionKey(request.from, request.to))?.get(request.contract)
   if (!terms) return []
@@ -198,14 +198,14 @@ function requestHold(
 function abandonHold(
   accounts: Accounts,
   { kind, hold: sid }: StatementOf<'declined' | 'void'>,
-  said: SaidAt,
+  said: StatementRef,
 ): HistoryEvent[] {
   const hold = accounts.holds.get(sid)
   accounts.holds.delete(sid)
   return hold ? [{ kind: 'ended', said, hold: { ...hold, state: kind } }] : []
 }
 
-function claim(accounts: Accounts, usage: StatementOf<'usage'>, said: SaidAt): HistoryEvent[] {
+function claim(accounts: Accounts, usage: StatementOf<'usage'>, said: StatementRef): HistoryEvent[] {
   const hold = accounts.holds.get(usage.hold)
   if (!hold) return []
   const { amount, final, tasks, core_s, gib_s } = usage
@@ -226,7 +226,7 @@ function claim(accounts: Accounts, usage: StatementOf<'usage'>, said: SaidAt): H
   return [event, ...move(accounts, answered, said, newClaim)]
 }
 
-function accept(accounts: Accounts, statement: StatementOf<'accept'>, at: SaidAt): HistoryEvent[] {
+function accept(accounts: Accounts, statement: StatementOf<'accept'>, at: StatementRef): HistoryEvent[] {
   const hold = accounts.holds.get(statement.hold)
   const from = hold?.claims.findIndex(({ said: { sid } }) => sid === statement.usage) ?? -1
   const cited = hold?.claims[from]
@@ -239,7 +239,7 @@ function accept(accounts: Accounts, statement: StatementOf<'accept'>, at: SaidAt
 function dispute(
   accounts: Accounts,
   statement: StatementOf<'dispute'>,
-  at: SaidAt,
+  at: StatementRef,
 ): HistoryEvent[] {
   const hold = accounts.holds.get(statement.hold)
   if (!hold?.final) return []
@@ -251,7 +251,7 @@ function dispute(
 /**
  * Records an amount that the home accepted. `response` is set if it covers the entire final usage.
  */
-function byHome(hold: HoldHistory, amount: bigint, response: SaidAt | undefined): HoldHistory {
+function byHome(hold: HoldHistory, amount: bigint, response: StatementRef | undefined): HoldHistory {
   return {
     ...hold,
     acceptedByHome: larger(hold.acceptedByHome, amount),
@@ -262,7 +262,7 @@ function byHome(hold: HoldHistory, amount: bigint, response: SaidAt | undefined)
 function resolve(
   accounts: Accounts,
   statement: StatementOf<'resolve'>,
-  at: SaidAt,
+  at: StatementRef,
 ): HistoryEvent[] {
   switch (statement.side) {
     case 'offer':
@@ -296,7 +296,7 @@ function limitRequested(
   accounts: Accounts,
   sid: Sid,
   amount: Microcredits,
-  at: SaidAt,
+  at: StatementRef,
 ): HistoryEvent[] {
   const hold = accounts.holds.get(sid)
   if (!hold?.final) return []
@@ -304,7 +304,7 @@ function limitRequested(
 }
 
 /** Recomputes a hold's accepted amount, stores the hold, and returns the resulting events. */
-function move(accounts: Accounts, hold: HoldHistory, said: SaidAt, cited: Claim): HistoryEvent[] {
+function move(accounts: Accounts, hold: HoldHistory, said: StatementRef, cited: Claim): HistoryEvent[] {
   const accepted = larger(hold.accepted, larger(hold.acceptedByHome, hold.ruled?.amount ?? 0n))
   const moved = microcredits(accepted - hold.accepted)
   const isDone = hold.asks !== undefined && accepted >= hold.asks
@@ -323,7 +323,7 @@ function move(accounts: Accounts, hold: HoldHistory, said: SaidAt, cited: Claim)
   return events
 }
 
-function settle(accounts: Accounts, statement: StatementOf<'settle'>, at: SaidAt): HistoryEvent[] {
+function settle(accounts: Accounts, statement: StatementOf<'settle'>, at: StatementRef): HistoryEvent[] {
   if (statement.side === 'offer') {
     const { amount, reference } = statement
     const [debtor, creditor] =

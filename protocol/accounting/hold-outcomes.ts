@@ -14,7 +14,7 @@ import {
   type History,
   type HistoryEvent,
   type HoldHistory,
-  type SaidAt,
+  type StatementRef,
 } from './history.ts'
 
 /**
@@ -24,7 +24,7 @@ import {
  * (the home responded after the deadline, or only others did) and `given_up` (held and then
  * voided).
  */
-export type How = 'delivered' | 'paid' | 'overruled' | 'unpaid' | 'paid_late' | 'given_up'
+export type OutcomeKind = 'delivered' | 'paid' | 'overruled' | 'unpaid' | 'paid_late' | 'given_up'
 
 export type Counts = 'kept' | 'failed' | 'neither'
 
@@ -38,12 +38,12 @@ export interface HoldOutcome {
   readonly site: SiteName
   readonly counterparty: SiteName
   readonly role: 'home' | 'host'
-  readonly how: How
+  readonly how: OutcomeKind
   readonly value: Microcredits
   readonly endedEpochMs: number
 }
 
-export function countsAs(how: How): Counts {
+export function countsAs(how: OutcomeKind): Counts {
   switch (how) {
     case 'delivered':
     case 'paid':
@@ -77,7 +77,7 @@ export function outcomesOf(log: SiteName, event: HistoryEvent): HoldOutcome[] {
   }
 }
 
-function doneOutcomes(log: SiteName, hold: HoldHistory, said: SaidAt): HoldOutcome[] {
+function doneOutcomes(log: SiteName, hold: HoldHistory, said: StatementRef): HoldOutcome[] {
   const how = isInTime(hold) ? 'paid' : 'paid_late'
   const outcomes = [
     outcomeOf(log, hold, said, { role: 'host', how: 'delivered' }, hold.accepted),
@@ -128,8 +128,8 @@ function isInTime(hold: HoldHistory): boolean {
 function outcomeOf(
   log: SiteName,
   hold: HoldHistory,
-  said: SaidAt,
-  { role, how }: { readonly role: 'home' | 'host'; readonly how: How },
+  said: StatementRef,
+  { role, how }: { readonly role: 'home' | 'host'; readonly how: OutcomeKind },
   value: bigint,
 ): HoldOutcome {
   const { home, host } = hold

@@ -16,7 +16,7 @@ import type {
   HistoryEvent,
   HoldHistory,
   PairSums,
-  SaidAt,
+  StatementRef,
   Settled,
 } from './history.ts'
 
@@ -34,9 +34,9 @@ export interface InvoiceLine {
   readonly creditor: SiteName
   readonly debtor: SiteName
   /** The statement that accepted the amount. */
-  readonly accepted: SaidAt
+  readonly accepted: StatementRef
   /** The usage statement for which the amount was accepted. */
-  readonly usage: SaidAt
+  readonly usage: StatementRef
   readonly final: 0 | 1
   readonly hold: Sid
   readonly holdIndex: number

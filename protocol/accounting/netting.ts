@@ -19,7 +19,7 @@ export interface Debt {
 }
 
 /** A debt cycle: each site owes the next at least `amount`, and the last owes the first. */
-export interface Circle {
+export interface DebtCycle {
   /** Starts with the name that sorts first. */
   readonly sites: readonly SiteName[]
   readonly amount: Microcredits
@@ -32,7 +32,7 @@ export interface Circle {
 }
 
 export interface Netting {
-  readonly circles: readonly Circle[]
+  readonly circles: readonly DebtCycle[]
   /** The debts that remain after all cycles are settled, sorted by name. */
   readonly rest: readonly Debt[]
   /** The sum of all reductions. */
@@ -44,7 +44,7 @@ type Debts = Map<SiteName, Map<SiteName, bigint>>
 /** Cancels cycles until none remain. Each cycle removes a debt, which bounds their number. */
 export function findNetting(debts: readonly Debt[]): Netting {
   const owed = index(debts)
-  const circles: Circle[] = []
+  const circles: DebtCycle[] = []
   for (let sites = findCycle(owed); sites; sites = findCycle(owed)) {
     assert(circles.length < debts.length, 'each cycle must remove a debt')
     const steps = sites.map((debtor, at) => ({
@@ -116,7 +116,7 @@ function reduceDebt(owed: Debts, debtor: SiteName, creditor: SiteName, amount: b
   else to?.delete(creditor)
 }
 
-function cycleOf(found: readonly SiteName[], amount: Microcredits): Circle {
+function cycleOf(found: readonly SiteName[], amount: Microcredits): DebtCycle {
   const least = inOrder(found)[0] as SiteName
   const start = found.indexOf(least)
   const sites = [...found.slice(start), ...found.slice(0, start)]

@@ -19,7 +19,7 @@ export interface PriceTerms {
   readonly wholeWalltime?: boolean
 }
 
-export function whoseText(row: PriceTerms): string {
+export function describePriceTerms(row: PriceTerms): string {
   const parts = [row.homes.join(', ')]
   if (row.gpus !== undefined) parts.push(row.gpus ? 'with GPUs' : 'without GPUs')
   parts.push(rangeText(row.memoryMibMin, row.memoryMibMax, mib))
@@ -66,7 +66,7 @@ export function timeText(epochMs: number, zone: Zone): string {
 }
 
 /** Formats a multiplier as `2.0x` or `1.25x`. */
-export function timesText(permille: number): string {
+export function formatMultiplier(permille: number): string {
   const digits = String(permille % 1_000)
     .padStart(3, '0')
     .replace(/0{1,2}$/, '')

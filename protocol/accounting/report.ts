@@ -45,7 +45,7 @@ export type MonthOfUsage = Readonly<Record<ReportColumn, string>> &
 export const reportScopes = ['own', 'others', 'here'] as const
 export type ReportScope = (typeof reportScopes)[number]
 
-export interface ReportQuestion {
+export interface ReportQuery {
   readonly us: string
   readonly scope: ReportScope
   /** A month such as `2026-03`. Both `from` and `until` are inclusive. */
@@ -105,7 +105,7 @@ function isOneOf(all: readonly string[], one: string): boolean {
  */
 export function reportOf(
   records: Iterable<MonthOfUsage>,
-  query: ReportQuestion,
+  query: ReportQuery,
 ): Outcome<Report, TooManyRows> {
   const isByJob = query.by.includes('job')
   const by = (isByJob ? withJob : reportColumns).filter((column) => query.by.includes(column))
@@ -142,7 +142,7 @@ export function reportOf(
 
 function matchesQuery(
   record: MonthOfUsage,
-  { us, scope, from, until, only }: ReportQuestion,
+  { us, scope, from, until, only }: ReportQuery,
 ): boolean {
   if (record.month < from || record.month > until) return false
   const isOurs = record.home === us

@@ -10,11 +10,11 @@
 import { compareBytes, type SiteName } from '../base/ids.ts'
 import { microcredits, type Microcredits } from '../base/units.ts'
 import { holdWeightMax, scoreOf, weighByAge, type Weights } from '../rules/market/reputation.ts'
-import type { SaidAt } from './history.ts'
+import type { StatementRef } from './history.ts'
 import { countsAs, type HoldOutcome } from './hold-outcomes.ts'
 
 /** Maximum number of entries returned with a score, newest first. The rest are only counted. */
-export const entriesToldMax = 1_000
+export const reputationEntriesMax = 1_000
 
 export interface ReputationTerms {
   readonly observer: SiteName
@@ -54,7 +54,7 @@ export interface Reputation {
   readonly entries: readonly WeighedOutcome[]
   readonly entriesMore: number
   /** The observer's own evidence against the subject; any makes the score 0. */
-  readonly evidence: readonly SaidAt[]
+  readonly evidence: readonly StatementRef[]
   /**
    * The site has failed to respond to a challenge that an honest site always meets. This halves the
    * score.
@@ -66,7 +66,7 @@ export interface Score {
   /** Adds an outcome, ignoring those of other sites. Each hold must come from only one log. */
   add(outcome: HoldOutcome): void
   /** Adds a proof of misbehavior that the observer has verified and logged. */
-  accuse(ref: SaidAt): void
+  accuse(ref: StatementRef): void
   result(options?: { readonly challenged?: boolean }): Reputation
 }
 
@@ -74,7 +74,7 @@ export interface Score {
 export function openScore(terms: ReputationTerms): Score {
   const sums = new Map<SiteName, { kept: bigint; failed: bigint }>()
   const holds = openHoldBound()
-  const evidence: SaidAt[] = []
+  const evidence: StatementRef[] = []
   let entries: WeighedOutcome[] = []
   let count = 0
   return {
@@ -89,7 +89,7 @@ export function openScore(terms: ReputationTerms): Score {
       sums.set(outcome.counterparty, sum)
       count += 1
       entries.push({ ...outcome, weight })
-      if (entries.length >= 2 * entriesToldMax) entries = newest(entries)
+      if (entries.length >= 2 * reputationEntriesMax) entries = newest(entries)
     },
     accuse: (ref) => void evidence.push(ref),
     result({ challenged = false } = {}) {
@@ -161,7 +161,7 @@ function newest(entries: readonly WeighedOutcome[]): WeighedOutcome[] {
         b.index - a.index ||
         compareBytes(a.how, b.how),
     )
-    .slice(0, entriesToldMax)
+    .slice(0, reputationEntriesMax)
 }
 
 function smaller(left: bigint, right: bigint): bigint {

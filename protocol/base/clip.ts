@@ -1,7 +1,7 @@
 // Truncates external text, such as scheduler messages, so that it fits in a document.
 
 /** Abbreviates a long value with an ellipsis, for quoting in a message. */
-export function briefly(text: string): string {
+export function abbreviate(text: string): string {
   return text.length <= 100 ? text : `${clip(text, 80)}…`
 }
 

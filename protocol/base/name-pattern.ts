@@ -8,11 +8,11 @@ export function isPattern(text: string): boolean {
 }
 
 /** Matches a site name. The first label is sufficient: `birch` matches `birch.example`. */
-export function likeSite(pattern: string, site: string): boolean {
-  return likeName(pattern, site) || site.startsWith(`${pattern}.`)
+export function matchesSitePattern(pattern: string, site: string): boolean {
+  return matchesNamePattern(pattern, site) || site.startsWith(`${pattern}.`)
 }
 
-export function likeName(pattern: string, name: string): boolean {
+export function matchesNamePattern(pattern: string, name: string): boolean {
   let [at, star, resume] = [0, -1, 0]
   for (let letter = 0; letter < name.length;) {
     if (pattern[at] === '*') {

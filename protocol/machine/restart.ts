@@ -11,12 +11,12 @@ import { inherits } from './home/inherited-inputs.ts'
 import { roundsSoon } from './home/placing.ts'
 import { resumeProofs } from './home/proofs.ts'
 import { documentOf } from './home/records.ts'
-import { askResult } from './home/results.ts'
+import { fetchResult } from './home/results.ts'
 import { resumeAward } from './home/tranches.ts'
 import { countQueues } from './home/users/queues.ts'
 import { resumeChecks } from './host/allocations.ts'
 import { reviseGuests } from './host/guest-hours.ts'
-import { findTariffs, postPrices } from './host/prices.ts'
+import { findTariffs, publishPrices } from './host/prices.ts'
 import { resumeTranche } from './host/tranches.ts'
 import { onStarted as startDays } from './ledger/daily.ts'
 import { grantCredit } from './ledger/delivery.ts'
@@ -32,7 +32,7 @@ export function onStarted(turn: Turn, event: EventOf<'started'>): void {
   if (held) turn.effects.push({ kind: 'alarm', detail: alarmText(held.peer, held.detail) })
   noteStart(turn)
   findTariffs(turn)
-  postPrices(turn)
+  publishPrices(turn)
   startPeers(turn, event)
   startDays(turn)
   // This must precede placement, which queues and allowances limit.
@@ -46,7 +46,7 @@ export function onStarted(turn: Turn, event: EventOf<'started'>): void {
     resumeAward(turn, tranche)
   }
   for (const [, task] of turn.view.entries('homeTasks')) {
-    if (task.state === 'returning') askResult(turn, task)
+    if (task.state === 'returning') fetchResult(turn, task)
   }
   for (const [, tranche] of Array.from(turn.view.entries('hostTranches'))) {
     resumeTranche(turn, tranche)
@@ -65,7 +65,7 @@ export function onStarted(turn: Turn, event: EventOf<'started'>): void {
 
 /** Applies a changed configuration: publishes new prices, grants credit and recounts the queues. */
 export function onConfigured(turn: Turn): void {
-  postPrices(turn)
+  publishPrices(turn)
   const links = [...turn.view.entries('links')].map(([site]) => site as SiteName)
   for (const site of new Set([...links, ...turn.self.credit.limits.keys()])) grantCredit(turn, site)
   countQueues(turn)
@@ -79,7 +79,7 @@ export function onConfigured(turn: Turn): void {
  * [DELIVER-8] Performs the work that was deferred until a stale database would have been detected.
  */
 export function onPublicDue(turn: Turn): void {
-  if (postPrices(turn)) refreshOffer(turn)
+  if (publishPrices(turn)) refreshOffer(turn)
   const notReady = whyNoPublicStatements(turn)
   if (!notReady) showHeadsOwed(turn)
   else if (notReady.reason === 'not_heard') setTimer(turn, 'speak/own', publicFrom(turn))

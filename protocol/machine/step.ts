@@ -9,11 +9,11 @@ import { directionOf, type Logged } from '../rules/ledger/ledger.ts'
 import { everybody, type PairStatement } from '../rules/ledger/statement.ts'
 import { onCharter, onGrantRequested, onPolicyRequested } from './federation/charter.ts'
 import * as peers from './federation/members.ts'
-import { keepJudged, keepOffer } from './federation/offers.ts'
+import { storeVerifiedOffer, storeOffer } from './federation/offers.ts'
 import { onPeerUp as quietOnUp, onReconciled } from './federation/reconcile.ts'
 import * as recovery from './federation/recovery.ts'
 import { onSliceRequested, onUsageReported } from './federation/slices.ts'
-import { giveUpCalls, onAnswer, sendWaitingCalls } from './home/auction.ts'
+import { abandonCalls, onBidResponse, sendWaitingCalls } from './home/auction.ts'
 import { acceptDueOf, onUsage } from './home/claims.ts'
 import { onClause } from './home/clause.ts'
 import { onEstimateRequested } from './home/estimate.ts'
@@ -29,21 +29,21 @@ import { onResultFailed, onResultTaken } from './home/results.ts'
 import { onControlled } from './home/task-control.ts'
 import { ackMarked, onDocumentsWanted } from './home/tranches.ts'
 import { eraseUser } from './home/users/erase-user.ts'
-import { onKeyProven, onKeyRemoved, onProjectHeard, onUserForgotten } from './home/users/users.ts'
-import { onInputsLaid, onInputsNotLaid } from './home/waiting.ts'
+import { onKeyProven, onKeyRemoved, onProjectReceived, onUserRemoved } from './home/users/users.ts'
+import { onInputsMerged, onInputsMergeFailed } from './home/waiting.ts'
 import { onHold, onHoldProof, onPayerReplayed } from './host/allocations.ts'
-import { offerQuestion, onOfferPriced } from './host/bidder.ts'
-import { dropBidsToAccused, onAnnounce, onAuctionClosed, onBidderAnswered } from './host/bids.ts'
+import { offerQueryKey, onOfferPriced } from './host/bidder.ts'
+import { dropBidsToAccused, onAnnounce, onAuctionClosed, onBidderResponse } from './host/bids.ts'
 import { finishResolvedOf, onAccept, onTrancheRemoved } from './host/claims.ts'
 import { noteTimes } from './host/clause.ts'
 import { onContractClosed, onContractOffer } from './host/contracts.ts'
 import { onGuestsEndRequested } from './host/guests.ts'
-import { onHeartbeatHeard, onHomeUp } from './host/heartbeat.ts'
+import { onHeartbeatAck, onHomeUp } from './host/heartbeat.ts'
 import { reportMarked } from './host/reports.ts'
-import { onControl, onOrderDone, onOrderFailed } from './host/task-control.ts'
+import { onControl, onCommandDone, onCommandFailed } from './host/task-control.ts'
 import { onTaskCollected, onTaskCollectFailed, onTasksObserved } from './host/tasks.ts'
 import {
-  giveBackHeld,
+  returnHeldTranche,
   onAck,
   onDocuments,
   onStaged,
@@ -57,7 +57,7 @@ import { deliver } from './ledger/delivery.ts'
 import { onEntriesRead } from './ledger/evidence-search.ts'
 import * as evidence from './ledger/evidence.ts'
 import { onCosigned, onHead, onHeadDenied, onHeads, onHeadWanted } from './ledger/heads.ts'
-import { onNoticeGiven } from './ledger/notices.ts'
+import { onNoticeDelivered } from './ledger/notices.ts'
 import * as receipts from './ledger/receipts.ts'
 import { onNotReached } from './links/reach.ts'
 import type { Effect } from './model/effects.ts'
@@ -65,7 +65,7 @@ import type { Event } from './model/events.ts'
 import { decodeMessage, type Message } from './model/messages.ts'
 import type { CoreTables, Self } from './model/tables.ts'
 import { count, isUp, type Turn } from './model/turn.ts'
-import { onActed } from './operator/admin-log.ts'
+import { onAdminAction } from './operator/admin-log.ts'
 import { onOperatorRequest } from './operator/operator.ts'
 import { refresh } from './refresh.ts'
 import { onConfigured, onDrainRequested, onStarted } from './restart.ts'
@@ -136,21 +136,21 @@ function route(turn: Turn, event: Event): void {
       return peers.onPeerDown(turn, event.site)
     case 'peerNotReached':
       onNotReached(turn, event.site)
-      return giveUpCalls(turn, event.site)
+      return abandonCalls(turn, event.site)
     case 'offerHeard':
-      return keepJudged(turn, event.kept) ? roundsSoon(turn) : undefined
+      return storeVerifiedOffer(turn, event.kept) ? roundsSoon(turn) : undefined
     case 'callHeard':
       // [ANNOUNCE-12] Thousands of sites may receive the call, so only linked sites respond.
       return isUp(turn, event.from)
         ? onAnnounce(turn, event.from, { kind: 'announce', note: event.note })
         : undefined
     case 'noticeGiven':
-      return onNoticeGiven(turn, event)
+      return onNoticeDelivered(turn, event)
     case 'capacityObserved':
       turn.view.put('capacity', 'own', event.capacity)
       return refresh(turn)
     case 'bidderAnswered':
-      if (event.question !== offerQuestion) return onBidderAnswered(turn, event)
+      if (event.question !== offerQueryKey) return onBidderResponse(turn, event)
       onOfferPriced(turn, event.answer)
       return refresh(turn)
     case 'configured':
@@ -166,13 +166,13 @@ function route(turn: Turn, event: Event): void {
     case 'keyRemoved':
       return onKeyRemoved(turn, event)
     case 'projectHeard':
-      return onProjectHeard(turn, event)
+      return onProjectReceived(turn, event)
     case 'userErased':
       return eraseUser(turn, event)
     case 'personForgotten':
-      return onUserForgotten(turn, event)
+      return onUserRemoved(turn, event)
     case 'acted':
-      return onActed(turn, event)
+      return onAdminAction(turn, event)
     case 'quoteRequested':
       return onQuoteRequested(turn, event)
     case 'estimateRequested':
@@ -219,9 +219,9 @@ function route(turn: Turn, event: Event): void {
     case 'trancheSubmitFailed':
       return onSubmitFailed(turn, event)
     case 'orderDone':
-      return onOrderDone(turn, event)
+      return onCommandDone(turn, event)
     case 'orderFailed':
-      return onOrderFailed(turn, event)
+      return onCommandFailed(turn, event)
     case 'tasksObserved':
       onTasksObserved(turn, event)
       return refresh(turn)
@@ -239,9 +239,9 @@ function route(turn: Turn, event: Event): void {
     case 'payerReplayed':
       return onPayerReplayed(turn, event)
     case 'inputsLaid':
-      return onInputsLaid(turn, event)
+      return onInputsMerged(turn, event)
     case 'inputsNotLaid':
-      return onInputsNotLaid(turn, event)
+      return onInputsMergeFailed(turn, event)
     case 'resultTaken':
       return onResultTaken(turn, event)
     case 'resultFailed':
@@ -264,7 +264,7 @@ function onPeerUp(turn: Turn, site: SiteName): void {
 }
 
 function onOffer(turn: Turn, note: string): void {
-  if (keepOffer(turn, note)) roundsSoon(turn)
+  if (storeOffer(turn, note)) roundsSoon(turn)
 }
 
 function onMessage(turn: Turn, from: SiteName, encoded: string): void {
@@ -287,7 +287,7 @@ function dispatch(turn: Turn, from: SiteName, message: Message): void {
     case 'announce':
       return onAnnounce(turn, from, message)
     case 'answer':
-      return onAnswer(turn, from, message)
+      return onBidResponse(turn, from, message)
     case 'auction_closed':
       return onAuctionClosed(turn, from, message.auction)
     case 'statements':
@@ -311,7 +311,7 @@ function dispatch(turn: Turn, from: SiteName, message: Message): void {
     case 'pulse':
       return onHeartbeat(turn, from, message)
     case 'pulse_heard':
-      return onHeartbeatHeard(turn, from, message)
+      return onHeartbeatAck(turn, from, message)
     case 'charter':
       return onCharter(turn, from, message)
     case 'head_wanted':
@@ -334,7 +334,7 @@ function dispatch(turn: Turn, from: SiteName, message: Message): void {
       return evidence.onEvidenceKnown(turn, from, message)
     case 'control':
       onControl(turn, from, message)
-      return giveBackHeld(turn, from, message.tranche)
+      return returnHeldTranche(turn, from, message.tranche)
     case 'controlled':
       return onControlled(turn, from, message)
     case 'contract_closed':

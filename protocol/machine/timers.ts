@@ -7,26 +7,26 @@ import { onReconcileDue } from './federation/reconcile.ts'
 import * as recovery from './federation/recovery.ts'
 import { closeAuction } from './home/auction.ts'
 import { answerClause } from './home/clause.ts'
-import { onForget } from './home/jobs.ts'
+import { onPurge } from './home/jobs.ts'
 import { onRoundDue } from './home/placing.ts'
 import { onProofDue } from './home/proofs.ts'
 import { closeQuote } from './home/quotes.ts'
 import { onLeaseEnd } from './home/reports.ts'
 import { onResultRetry } from './home/results.ts'
-import { tellOrders } from './home/task-control.ts'
+import { resendControl } from './home/task-control.ts'
 import { onStuckDue } from './home/users/notices.ts'
 import { onKeyEnded } from './home/users/users.ts'
 import { onWaitDue } from './home/waiting.ts'
 import { checkWalltime } from './home/walltime-notices.ts'
 import { onCheckDue } from './host/allocations.ts'
 import { onBidderLate, onBidExpiry } from './host/bids.ts'
-import { claimIfDue, onKeepEnded } from './host/claims.ts'
+import { claimIfDue, onRetentionEnded } from './host/claims.ts'
 import { onIdle } from './host/contracts.ts'
-import { onKeptOutEnded } from './host/excluded-jobs.ts'
+import { onExclusionEnded } from './host/excluded-jobs.ts'
 import { onHoursOver } from './host/guest-hours.ts'
 import { onHeartbeatDue } from './host/heartbeat.ts'
 import { onMeter } from './host/meter.ts'
-import { doOrders } from './host/task-control.ts'
+import { runCommands } from './host/task-control.ts'
 import { onRetry, onStopRetry } from './host/tranches.ts'
 import * as days from './ledger/daily.ts'
 import { resend } from './ledger/delivery.ts'
@@ -95,15 +95,15 @@ function onTimer(turn: Turn, kind: TimerKind, name: string): void {
     case 'wait':
       return onWaitDue(turn, name as JobId)
     case 'control':
-      return tellOrders(turn, name as TrancheId)
+      return resendControl(turn, name as TrancheId)
     case 'order':
-      return doOrders(turn, name as TrancheId)
+      return runCommands(turn, name as TrancheId)
     case 'lease':
       return onLeaseEnd(turn, name as TrancheId)
     case 'result':
       return onResultRetry(turn, name)
     case 'forget':
-      return onForget(turn, name as JobId)
+      return onPurge(turn, name as JobId)
     case 'bid':
       return onBidExpiry(turn, name)
     case 'bidder':
@@ -115,11 +115,11 @@ function onTimer(turn: Turn, kind: TimerKind, name: string): void {
     case 'pulse':
       return onHeartbeatDue(turn, name as SiteName)
     case 'guest':
-      return onKeptOutEnded(turn, name)
+      return onExclusionEnded(turn, name)
     case 'hours':
       return onHoursOver(turn, name as TrancheId)
     case 'keep':
-      return onKeepEnded(turn, name as TrancheId)
+      return onRetentionEnded(turn, name as TrancheId)
     case 'meter':
       return onMeter(turn, name as TrancheId)
     case 'clause':

@@ -3,22 +3,22 @@
 
 import { ok, refuse, type Outcome } from '../base/outcome.ts'
 import type { Dialect } from '../rules/jobs/job.ts'
-import { encodingFault } from './encoding-check.ts'
+import { encodingError } from './encoding-check.ts'
 import { readGridEngine } from './grid-engine/script.ts'
 import { readLsf } from './lsf/script.ts'
 import { joinJobOptions, overrideJobOptions, type JobOptions } from './options/job-options.ts'
 import { ownOptionAliases, ownOptionNames, readOwnOption } from './options/native-options.ts'
-import { isAskLine, readAskLine } from './options/prompts.ts'
+import { isPromptLine, readPromptLine } from './options/prompts.ts'
 import {
-  faultOf,
-  honour,
+  addError,
+  applyOption,
   newReading,
   unknownOption,
   type DialectInput,
-  type DirectiveFault,
+  type DirectiveError,
   type IgnoredDirective,
   type NodeSize,
-  type OpenFault,
+  type OverridableError,
   type Reading,
   type Setting,
   type SubmitSwitches,
@@ -27,8 +27,8 @@ import { firstCommandLine, otherDashes, splitWords } from './options/script-line
 import { pbsFlavor, readPbs } from './pbs/script.ts'
 import { readSlurm } from './slurm/script.ts'
 
-export { describeFault } from './options/reading.ts'
-export type { DirectiveFault, IgnoredDirective, NodeSize } from './options/reading.ts'
+export { formatDirectiveError } from './options/reading.ts'
+export type { DirectiveError, IgnoredDirective, NodeSize } from './options/reading.ts'
 
 export interface Directives {
   readonly options: JobOptions
@@ -62,7 +62,7 @@ export interface DirectivesRefusal {
   /** More of the script could be interpreted if `node` were provided. */
   readonly wantsNode?: true
   /** At least one error, sorted by line. */
-  readonly faults: readonly DirectiveFault[]
+  readonly faults: readonly DirectiveError[]
   /** The valid part of the script; undefined if the entire script is rejected. */
   readonly understood?: Directives
 }
@@ -138,7 +138,7 @@ function finishReading(
   const byLine = <T extends { readonly line: number }>(all: readonly T[]): T[] =>
     all.toSorted((a, b) => a.line - b.line)
   const overrides = overrideJobOptions(joinJobOptions(grid.options), said)
-  const isOverridden = ({ unless }: OpenFault): boolean => unless.some((key) => key in overrides)
+  const isOverridden = ({ unless }: OverridableError): boolean => unless.some((key) => key in overrides)
   const overridden = reading.open.filter(isOverridden)
   const left = reading.open.filter((fault) => !isOverridden(fault))
   const faults = [...reading.faults, ...left, ...grid.faults]
@@ -169,15 +169,15 @@ function finishReading(
 }
 
 /** Returns whether the error is about a request for all cores or all memory of a node. */
-function isOfNode({ unless }: OpenFault): boolean {
+function isOfNode({ unless }: OverridableError): boolean {
   return unless.includes('cores') || unless.includes('memoryMib')
 }
 
-function scriptError(script: string, dialect: Dialect | undefined): DirectiveFault | undefined {
+function scriptError(script: string, dialect: Dialect | undefined): DirectiveError | undefined {
   if (script.trim() === '') {
     return { reason: 'empty', line: 1, option: '', detail: 'the script is empty' }
   }
-  const invisible = encodingFault(script)
+  const invisible = encodingError(script)
   if (invisible) return invisible
   if (!script.startsWith('#!') && (dialect === undefined || dialect === 'slurm')) {
     const first = (script.split('\n', 1)[0] ?? '').slice(0, 40)
@@ -273,10 +273,10 @@ function readGrid(script: string): Reading {
       reading.ignored.push({ line, option: '#GRID', why })
       return
     }
-    if (isAskLine(text)) return readPrompt(reading, text, line)
+    if (isPromptLine(text)) return readPrompt(reading, text, line)
     const words = splitWords(text.slice('#GRID'.length))
     if (words) readGridWords(reading, words, line)
-    else faultOf(reading, { line, written: '#GRID' }, 'quote', 'unterminated quote')
+    else addError(reading, { line, written: '#GRID' }, 'quote', 'unterminated quote')
   })
   return reading
 }
@@ -285,9 +285,9 @@ function readGrid(script: string): Reading {
  * Applies the default of a `#GRID-ASK` prompt, so that the script can be submitted like any other.
  */
 function readPrompt(reading: Reading, text: string, line: number): void {
-  const prompt = readAskLine(text)
+  const prompt = readPromptLine(text)
   if (!prompt.ok)
-    return faultOf(reading, { line, written: '#GRID-ASK' }, 'bad_value', prompt.refusal)
+    return addError(reading, { line, written: '#GRID-ASK' }, 'bad_value', prompt.refusal)
   const { name, isVariable, value } = prompt.value
   if (value === '') return
   readGridWords(reading, isVariable ? ['--env', `${name}=${value}`] : [`--${name}=${value}`], line)
@@ -299,7 +299,7 @@ function readGridWords(reading: Reading, words: readonly string[], line: number)
     const match = /^--([a-z-]+)(?:=([^]*))?$/.exec(text)
     if (!match) {
       const detail = `expected an option such as --cores=4, got '${text}'`
-      faultOf(reading, { line, written: '#GRID' }, 'stray_word', detail)
+      addError(reading, { line, written: '#GRID' }, 'stray_word', detail)
       continue
     }
     const [, typed = '', joined] = match
@@ -320,12 +320,12 @@ function readGridWords(reading: Reading, words: readonly string[], line: number)
     }
     const value = separate ? next : joined
     if (value === undefined) {
-      faultOf(reading, { line, written }, 'missing_value', 'missing value')
+      addError(reading, { line, written }, 'missing_value', 'missing value')
       continue
     }
     const converted = alias?.convert?.(value) ?? ok(value)
     const read = converted.ok ? readOwnOption(name, converted.value)! : converted
-    if (read.ok) honour(reading, { name, value, line, written }, read.value)
-    else faultOf(reading, { line, written }, 'bad_value', read.refusal.detail)
+    if (read.ok) applyOption(reading, { name, value, line, written }, read.value)
+    else addError(reading, { line, written }, 'bad_value', read.refusal.detail)
   }
 }

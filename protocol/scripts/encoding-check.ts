@@ -1,12 +1,12 @@
 // Detects invisible characters that make a script unusable: a byte order mark, or line endings that
 // shells do not recognize.
 
-import type { DirectiveFault } from './options/reading.ts'
+import type { DirectiveError } from './options/reading.ts'
 
 /** The second alternative is the mark in a script that is decoded as one character per byte. */
 const byteOrderMark = /^(?:\ufeff|\u00ef\u00bb\u00bf)/
 
-export function encodingFault(script: string): DirectiveFault | undefined {
+export function encodingError(script: string): DirectiveError | undefined {
   const carriageReturn = script.indexOf('\r\n')
   if (carriageReturn >= 0) {
     const line = script.slice(0, carriageReturn).split('\n').length

@@ -22,7 +22,7 @@ export interface ExplainRow {
 }
 
 /** In increasing precedence: the site's options, the script's, and the command line's. */
-export interface WholeOptions {
+export interface OptionLayers {
   readonly site: JobOptions
   readonly commandLine: JobOptions
   readonly merged: JobOptions
@@ -30,7 +30,7 @@ export interface WholeOptions {
 
 export interface Explained {
   readonly directives: Directives
-  readonly options: WholeOptions
+  readonly options: OptionLayers
   readonly fallbackName: string
   readonly interpreter: string
 }

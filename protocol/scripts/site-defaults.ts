@@ -2,7 +2,7 @@
 // `#GRID` lines without the prefix, and a job's own options override them.
 
 import { ok, refuse, type Outcome } from '../base/outcome.ts'
-import { describeFault, readDirectives } from './directives.ts'
+import { formatDirectiveError, readDirectives } from './directives.ts'
 import type { JobOptions } from './options/job-options.ts'
 
 /** File name in the site's data directory. */
@@ -20,7 +20,7 @@ export function readSiteDefaults(text: string): Outcome<JobOptions, string> {
   return refuse(
     read.refusal.faults
       .slice(0, 5)
-      .map((error) => describeFault({ ...error, line: error.line - 1 }))
+      .map((error) => formatDirectiveError({ ...error, line: error.line - 1 }))
       .join('\n  '),
   )
 }

@@ -2,7 +2,7 @@
 // provides to all users, as `templates/NAME.sh` in the site's data directory.
 
 import { compareBytes } from '../base/ids.ts'
-import { isAskLine, readAskLine, whyNoAnswer, type AskLine } from './options/prompts.ts'
+import { isPromptLine, readPromptLine, checkPromptValue, type PromptLine } from './options/prompts.ts'
 import { firstCommandLine } from './options/script-lines.ts'
 
 export const templatesDirectory = 'templates'
@@ -26,20 +26,20 @@ export function templateNames(files: readonly string[]): readonly string[] {
 }
 
 /** Returns the valid prompts of a script. */
-export function asksOf(script: string): readonly AskLine[] {
+export function promptsOf(script: string): readonly PromptLine[] {
   const stop = firstCommandLine(script)
   return script
     .split('\n', stop === 0 ? undefined : stop)
-    .filter(isAskLine)
-    .map(readAskLine)
+    .filter(isPromptLine)
+    .map(readPromptLine)
     .flatMap((read) => (read.ok ? [read.value] : []))
 }
 
 /**
  * Validates the submitted options against a script's prompts. Returns the errors by prompt name.
  */
-export function wrongAnswers(
-  prompts: readonly AskLine[],
+export function promptErrors(
+  prompts: readonly PromptLine[],
   submitted: readonly { readonly name: string; readonly value?: string | undefined }[],
 ): Readonly<Record<string, string>> {
   const errors: Record<string, string> = {}
@@ -48,7 +48,7 @@ export function wrongAnswers(
     const given = submitted.findLast(
       ({ name, value }) => name === option && value?.startsWith(prefix),
     )
-    const error = given && whyNoAnswer(prompt, given.value!.slice(prefix.length))
+    const error = given && checkPromptValue(prompt, given.value!.slice(prefix.length))
     if (error !== undefined) errors[prompt.name] = error
   }
   return errors

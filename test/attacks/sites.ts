@@ -3,7 +3,7 @@
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Sid } from '../../protocol/base/ids.ts'
 import { microcredits } from '../../protocol/base/units.ts'
-import type { KeptEvidence } from '../../protocol/machine/model/trust-records.ts'
+import type { StoredEvidence } from '../../protocol/machine/model/trust-records.ts'
 import type { Evidence } from '../../protocol/rules/ledger/evidence.ts'
 import { directionOf, issueStatement } from '../../protocol/rules/ledger/ledger.ts'
 import { sealStatement, type Statement } from '../../protocol/rules/ledger/statement.ts'
@@ -74,7 +74,7 @@ export function crafted(world: World, from: Site, to: Site, said: object): strin
   return must(sealStatement({ ...place, ...said } as Statement, from.self.signer.statement)).note
 }
 
-export function evidenceOf(at: Site): KeptEvidence[] {
+export function evidenceOf(at: Site): StoredEvidence[] {
   return [...view(at).entries('evidence')].map(([, kept]) => kept)
 }
 
@@ -93,7 +93,7 @@ export function accusations(at: Site): string[] {
 /** Everybody but the liar keeps one proof, says it once, and gives the liar nothing new. */
 export function allKnow(
   { world, home, liar, third }: Four,
-  kind: KeptEvidence['proof'],
+  kind: StoredEvidence['proof'],
   finder: Site = home,
 ): void {
   carry(world)

@@ -2,8 +2,8 @@
 // its bounds.
 
 import { limits } from '../../protocol/base/limits.ts'
-import { tariffsAskedMax, tariffsKeptMax } from '../../protocol/machine/host/prices.ts'
-import { ordersOpenMax } from '../../protocol/machine/model/control-records.ts'
+import { tariffsOnDemandMax, tariffsStoredMax } from '../../protocol/machine/host/prices.ts'
+import { commandsOpenMax } from '../../protocol/machine/model/control-records.ts'
 import { proposalsMax } from '../../protocol/rules/ledger/accounts.ts'
 import { contractLifeMs, openClaimsMax } from '../../protocol/rules/ledger/holds.ts'
 import { requirementBytesMax } from '../../protocol/rules/jobs/requirements.ts'
@@ -45,11 +45,11 @@ const bounds: Readonly<Record<string, readonly number[]>> = {
   'JOB-4': [limits.tasksPerJob],
   'BID-7': [limits.bidsOpenPerHost, limits.bidsOpenPerHome],
   'ANNOUNCE-15': [limits.unfitSitesNamed],
-  'PRICE-3': [tariffsAskedMax.home, tariffsAskedMax.all, tariffsKeptMax],
+  'PRICE-3': [tariffsOnDemandMax.home, tariffsOnDemandMax.all, tariffsStoredMax],
   'CONTRACT-1': [limits.contractsOpenPerHost],
   'CONTRACT-2': [limits.tasksPerTranche, limits.hostJobCharactersPerHome / 2 ** 20],
   'CONTRACT-7': [limits.tasksPerPlace],
-  'CONTROL-2': [ordersOpenMax],
+  'CONTROL-2': [commandsOpenMax],
   'STAGE-1': [manifestBytesMax / 2 ** 20],
   'STAGE-2': [limits.filesPerManifest],
   'STAGE-3': [limits.pathBytes],

@@ -12,7 +12,7 @@ import type { JobDetail, SubmitResponse } from '../../node/http/api/jobs.ts'
 import { keyPairFromSeed, sha256Hex, sign, toHex } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { userSignerName } from '../../protocol/rules/jobs/job.ts'
-import { looks, signRequest, verbs } from '../../protocol/rules/jobs/request.ts'
+import { jobQueries, signRequest, jobActions } from '../../protocol/rules/jobs/request.ts'
 import { signCaller } from '../../protocol/rules/jobs/users/caller.ts'
 import { signLogin } from '../../protocol/rules/jobs/users/login.ts'
 import { sessionText } from '../../protocol/rules/jobs/users/session-text.ts'
@@ -173,7 +173,7 @@ async function browserOf(user: string): Promise<Door> {
 }
 
 function requestsOf(user: string): string[] {
-  return [...looks, ...verbs].flatMap((verb) =>
+  return [...jobQueries, ...jobActions].flatMap((verb) =>
     [{}, { operator: 1 }].map((role) =>
       signRequest(
         {

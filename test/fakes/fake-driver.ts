@@ -10,7 +10,7 @@ import {
   type Abilities,
   type Capacity,
   type ControlRefusal,
-  type ControlVerb,
+  type ControlAction,
   type Driver,
   type EndedHow,
   type Observation,
@@ -32,7 +32,7 @@ import {
   type Task,
   type TaskQueue,
 } from '../../node/scheduler/embedded/queue.ts'
-import { faultOf, taskEnvironment } from '../../node/scheduler/tranche-store.ts'
+import { checkSubmission, taskEnvironment } from '../../node/scheduler/tranche-store.ts'
 import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
 import { runProgram, type ProgramRun } from './fake-program.ts'
 
@@ -174,7 +174,7 @@ export class FakeCluster {
   control(
     tag: string,
     taskIndexes: readonly number[] | 'all',
-    verb: ControlVerb,
+    verb: ControlAction,
   ): Outcome<undefined, ControlRefusal> {
     this.advance()
     const tranche = this.#taskQueue.tranches.get(tag)
@@ -257,7 +257,7 @@ export class FakeCluster {
   #refusal(submission: Submission): SubmitRefusal | undefined {
     const { config } = this
     const { coresPerTask, memoryBytesPerTask, walltimeSeconds } = submission.resources
-    const fault = faultOf(submission)
+    const fault = checkSubmission(submission)
     if (fault) return { reason: 'refused', words: fault }
     if ((submission.queue ?? this.queue) !== this.queue) {
       return { reason: 'queueUnknown', words: `expected queue ${this.queue}` }
@@ -400,7 +400,7 @@ export class FakeDriver implements Driver {
   async control(
     tag: string,
     taskIndexes: readonly number[] | 'all',
-    verb: ControlVerb,
+    verb: ControlAction,
     signal: AbortSignal,
   ): Promise<Outcome<undefined, ControlRefusal>> {
     const done = await this.#ask('control', signal, () =>

@@ -8,8 +8,8 @@ import { endpoints } from '../../node/api/endpoints/table.ts'
 import { ConfigProblem, parseConfig } from '../../node/config/config.ts'
 import { configText } from '../../node/config/text.ts'
 import { tomlLines } from '../../node/config/toml-lines.ts'
-import { readUsageReport, usageMark } from '../../node/home/usage-reports.ts'
-import { readAnswer } from '../../node/host/bidder-protocol.ts'
+import { readUsageReport, usagePrefix } from '../../node/home/usage-reports.ts'
+import { parseBidderResponse } from '../../node/host/bidder-protocol.ts'
 import { logHeader, openPeerLog } from '../../node/ledger/peer-log.ts'
 import { readError } from '../../node/net/exchange.ts'
 import {
@@ -23,7 +23,7 @@ import {
 import { netBounds } from '../../node/net/limits.ts'
 import type { ReadingPipe } from '../../node/net/pipe.ts'
 import { parseIndexes } from '../../node/scheduler/batch/indexes.ts'
-import { placeRows } from '../../node/scheduler/batch/rows.ts'
+import { indexRows } from '../../node/scheduler/batch/rows.ts'
 import { failureOf } from '../../node/scheduler/batch/shell.ts'
 import { parseEnd, parseTimes } from '../../node/scheduler/processes/task-records.ts'
 import { parseCounts, parseNodes, parseTimeLimit } from '../../node/scheduler/slurm/capacity.ts'
@@ -300,7 +300,7 @@ const texts: readonly Target[] = [
       '{"id":7,"refuse":"not this week"}',
     ],
     check(input) {
-      const { answer } = readAnswer(input)
+      const { answer } = parseBidderResponse(input)
       const words =
         answer.kind === 'refuse'
           ? answer.words
@@ -329,7 +329,7 @@ const texts: readonly Target[] = [
       }),
     ],
     check(input) {
-      for (const { project, month } of readUsageReport(usageMark + input)?.months ?? []) {
+      for (const { project, month } of readUsageReport(usagePrefix + input)?.months ?? []) {
         demand(!`${project}${month}`.includes('/'), 'parts of a key')
       }
     },
@@ -370,7 +370,7 @@ const texts: readonly Target[] = [
         counts(exitCode, startEpochMs, endEpochMs, ...positions.slice(0, 1_000))
         demand(exitCode <= 255, `an exit code: ${exitCode}`)
       }
-      placeRows(rows, rows[0]?.jobId ?? '1', 5)
+      indexRows(rows, rows[0]?.jobId ?? '1', 5)
       const nodes = parseNodes(input)
       if (nodes) {
         const { queues, node, reasons, gpuModels: _, ...totals } = nodes

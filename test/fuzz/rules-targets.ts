@@ -29,11 +29,11 @@ import {
 } from '../../protocol/rules/jobs/manifest.ts'
 import {
   enterName,
-  isHopeless,
+  canPrune,
   matchAtRoot,
   matchOutputs,
   parseOutputPatterns,
-  takenBy,
+  matchingPatterns,
 } from '../../protocol/rules/jobs/output-patterns.ts'
 import { compileRequirement } from '../../protocol/rules/jobs/requirements.ts'
 import { formatDigestRecord, readDigestRecord } from '../../protocol/rules/ledger/digest.ts'
@@ -44,19 +44,19 @@ import {
   readEvidence,
 } from '../../protocol/rules/ledger/evidence.ts'
 import {
-  encodeJoinAnswer,
+  encodeJoinResponse,
   encodeJoinRequest,
   formatJoinToken,
   parseJoinToken,
   readAddresses,
-  readJoinAnswer,
+  readJoinResponse,
   readJoinRequest,
 } from '../../protocol/rules/ledger/membership.ts'
 import { readRuling, sealRuling } from '../../protocol/rules/ledger/ruling.ts'
 import { loadLedger } from '../../protocol/rules/ledger/snapshot.ts'
 import { parseStatement } from '../../protocol/rules/ledger/statement.ts'
-import { readAnnouncement, unfit } from '../../protocol/rules/market/announce.ts'
-import { readBidAnswer } from '../../protocol/rules/market/bid.ts'
+import { readAnnouncement, ineligibilityOf } from '../../protocol/rules/market/announce.ts'
+import { readBidResponse } from '../../protocol/rules/market/bid.ts'
 import {
   trancheCommitment,
   trancheDocumentShape,
@@ -206,7 +206,7 @@ const market = (corpus: Corpus): Target[] => {
           const compiled = compileRequirement(requirement)
           if (compiled.ok) compiled.value(attributes)
         }
-        unfit(jobWith({}).document, undefined, microcredits(1n), {
+        ineligibilityOf(jobWith({}).document, undefined, microcredits(1n), {
           offer: read.value.offer,
           own: false,
           up: true,
@@ -228,7 +228,7 @@ const market = (corpus: Corpus): Target[] => {
       name: 'bids',
       cost: 4,
       seeds: () => [...of('bid'), ...of('refusal')],
-      check: (input) => detailed(readBidAnswer(input, { ...expected, from: one.site }), input),
+      check: (input) => detailed(readBidResponse(input, { ...expected, from: one.site }), input),
     },
     {
       name: 'requirements',
@@ -423,8 +423,8 @@ const trees: readonly Target[] = [
       for (const name of ['a'.repeat(255), 'aa', path]) {
         standing = enterName(read.value, standing, name)
       }
-      isHopeless(standing)
-      takenBy(read.value, standing, 'directory')
+      canPrune(standing)
+      matchingPatterns(read.value, standing, 'directory')
     },
   },
 ]
@@ -469,7 +469,7 @@ const members = (corpus: Corpus): Target[] => [
         addresses: ['/dns4/a.example/tcp/1'],
         genesis: genesisOf(identityOf(3), 'ab'.repeat(32) as never, 1),
       }),
-      encodeJoinAnswer({
+      encodeJoinResponse({
         federation: corpus.notes[0]!,
         members: [
           { genesis: corpus.notes[1]!, policy: '', addresses: [], renewals: [corpus.notes[2]!] },
@@ -480,9 +480,9 @@ const members = (corpus: Corpus): Target[] => [
       const request = readJoinRequest(input)
       detailed(request, input)
       if (request.ok) same(encodeJoinRequest(request.value), input)
-      const answer = readJoinAnswer(input)
+      const answer = readJoinResponse(input)
       detailed(answer, input)
-      if (answer.ok) same(encodeJoinAnswer(answer.value), input)
+      if (answer.ok) same(encodeJoinResponse(answer.value), input)
       readAddresses([input])
     },
   },

@@ -4,8 +4,8 @@
 import { limits } from '../../protocol/base/limits.ts'
 import { dialects } from '../../protocol/rules/jobs/job.ts'
 import { streamPaths } from '../../protocol/rules/jobs/output-paths.ts'
-import { describeFault, readArguments, readDirectives } from '../../protocol/scripts/directives.ts'
-import { layoutFault } from '../../protocol/scripts/options/node-layout.ts'
+import { formatDirectiveError, readArguments, readDirectives } from '../../protocol/scripts/directives.ts'
+import { layoutError } from '../../protocol/scripts/options/node-layout.ts'
 import { demand } from './demand.ts'
 import type { Target } from './target.ts'
 
@@ -51,12 +51,12 @@ export const scriptTargets: readonly Target[] = [
           for (const count of [cores, memoryMib, walltimeSeconds]) {
             demand(Number.isSafeInteger(count) && count >= 1, `a count: ${count}`)
           }
-          demand(chunks === undefined || layoutFault(chunks) === undefined, 'chunks that fit')
+          demand(chunks === undefined || layoutError(chunks) === undefined, 'chunks that fit')
           continue
         }
         demand(read.refusal.faults.length > 0, 'a fault')
         for (const fault of read.refusal.faults.slice(0, 100)) {
-          demand(fault.line >= 0 && describeFault(fault) !== '', 'a line')
+          demand(fault.line >= 0 && formatDirectiveError(fault) !== '', 'a line')
         }
       }
     },

@@ -1,6 +1,6 @@
 // The routing of requests from other sites to the handlers that services have registered.
 
-import { askMark, isJobRequest, openServing, type ServingParts } from '../../node/serving.ts'
+import { jobRequestPrefix, isJobRequest, openServing, type ServingParts } from '../../node/serving.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { assert, suite } from '../harness.ts'
 
@@ -11,10 +11,10 @@ const parts = { loop: { tables: new Map() } } as ServingParts
 t('a request goes to the newest handler that matches it', async () => {
   const serving = openServing(parts)
   serving.register({ matches: isJobRequest, handle: async () => '' })
-  assert.equal(await serving.request(peer, `${askMark}{}`), '')
+  assert.equal(await serving.request(peer, `${jobRequestPrefix}{}`), '')
   serving.register({ matches: isJobRequest, handle: async (from, text) => `${from} ${text}` })
   serving.register({ matches: () => false, handle: async () => 'wrong handler' })
-  assert.equal(await serving.request(peer, `${askMark}{}`), `bonn ${askMark}{}`)
+  assert.equal(await serving.request(peer, `${jobRequestPrefix}{}`), `bonn ${jobRequestPrefix}{}`)
 })
 
 t('a request that matches no handler is parsed as a peek', async () => {

@@ -18,7 +18,7 @@ import {
   textAt,
 } from '../../node/scheduler/pbs/output.ts'
 import { formatRanges, rangesOf } from '../../protocol/base/ranges.ts'
-import { describeFault, readDirectives } from '../../protocol/scripts/directives.ts'
+import { formatDirectiveError, readDirectives } from '../../protocol/scripts/directives.ts'
 import { sizeOf } from '../../protocol/scripts/job-document.ts'
 
 /** Each field as text; `refused` with the words alone when it was refused. */
@@ -26,7 +26,7 @@ type Meant = Readonly<Record<string, string | number | boolean>>
 
 function meantHere(script: string): Meant {
   const read = readDirectives(`#GRID --require true\n${script}`, { dialect: 'pbs' })
-  if (!read.ok) return { refused: describeFault(read.refusal.faults[0]!) }
+  if (!read.ok) return { refused: formatDirectiveError(read.refusal.faults[0]!) }
   const { options } = read.value
   const { cores, memory_mib, chunks } = sizeOf(options)
   const saysMemory =

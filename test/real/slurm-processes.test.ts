@@ -6,7 +6,7 @@ import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { jobDocument } from '../../cli/submit/job-request.ts'
 import { dialectPreface } from '../../node/host/foreign-scripts/variables.ts'
-import { moreResources } from '../../node/host/host-work.ts'
+import { optionalResources } from '../../node/host/host-work.ts'
 import type { Submission } from '../../node/scheduler/driver.ts'
 import { readDirectives } from '../../protocol/scripts/directives.ts'
 import { assert, suite } from '../harness.ts'
@@ -84,7 +84,7 @@ function submissionOf(
       coresPerTask: document.cores,
       memoryBytesPerTask: 64 * 2 ** 20,
       walltimeSeconds: 9_000,
-      ...moreResources(document),
+      ...optionalResources(document),
     },
   }
 }

@@ -5,7 +5,7 @@
 import { writeFileSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
-import { strongerOptions } from '../../cli/compat/batch/defaults.ts'
+import { overridingOptions } from '../../cli/compat/batch/defaults.ts'
 import { formatRanges, rangesOf } from '../../protocol/base/ranges.ts'
 import { readDirectives, type ReadOptions } from '../../protocol/scripts/directives.ts'
 import { sizeOf } from '../../protocol/scripts/job-document.ts'
@@ -323,7 +323,7 @@ t('of memory that is asked for in several ways the same counts for both', async 
     )
     const args = line.split(' ').filter((word) => word !== '')
     const text = script(`#SBATCH -c 2 ${lines}`)
-    const asked = { dialect: 'slurm', variables: strongerOptions('slurm', env), args } as const
+    const asked = { dialect: 'slurm', variables: overridingOptions('slurm', env), args } as const
     const here = meantHere(text, asked)
     all.push([row, here])
     there.push([row, await meantThere(text, here, { env, args })])

@@ -3,7 +3,7 @@
 // takes 14 s
 
 import { applyWrites } from '../../protocol/base/tables.ts'
-import { encodeJoinAnswer } from '../../protocol/rules/ledger/membership.ts'
+import { encodeJoinResponse } from '../../protocol/rules/ledger/membership.ts'
 import { assert, suite } from '../harness.ts'
 import { Layered } from './scale/layered.ts'
 import { measureScale } from './scale/measure.ts'
@@ -53,7 +53,7 @@ t('members that are made together have the records of those who join', () => {
     return { genesis, policy, addresses, renewals: [] }
   })
   const federation = made.tables.get('federationNote')!.get('own') as string
-  const encoded = encodeJoinAnswer({ federation, members: told })
+  const encoded = encodeJoinResponse({ federation, members: told })
   const joined = new Map<string, Map<string, unknown>>()
   const genesis = genesisOf(newcomer, made.federation, at)
   applyWrites(joined, join(newcomer, genesis, encoded), new Set())

@@ -14,12 +14,12 @@ import { debtAgeText, openDebtAges } from '../../accounting/debt-ages.ts'
 import { billingOption, invoiceTerms } from '../../accounting/invoice-terms.ts'
 import { amountText } from '../../accounting/invoice-text.ts'
 import {
-  chooseBook,
-  expectMember,
-  openBooks,
+  selectLedger,
+  requireMember,
+  openLedgers,
   siteArgument,
-  walkBook,
-  type Books,
+  walkLedger,
+  type LedgerSources,
 } from '../../accounting/open-ledgers.ts'
 import { wrap, type Command, type Context } from '../../base/command.ts'
 import { exitCodes, usageFailure } from '../../base/failure.ts'
@@ -64,22 +64,22 @@ async function runBalance(context: Context): Promise<number> {
     throw usageFailure(`expected one site, got ${args.words.join(' ')}`)
   }
   const other = siteArg === undefined ? undefined : siteArgument(siteArg)
-  const sources = await openBooks(context, [...directories, ...more])
+  const sources = await openLedgers(context, [...directories, ...more])
   if (isNetting) {
     const debts = await debtsIn(context, sources)
     const netting = findNetting(debts)
     await terminal.out.write(json ? plainJson(netting) : nettingText(context, netting, debts))
     return exitCodes.done
   }
-  const ledger = chooseBook(sources, { as: args.value('as'), other })
+  const ledger = selectLedger(sources, { as: args.value('as'), other })
   const ages = openDebtAges(ledger.site)
   const [granted, grantedAges] = [openAllocationBalances(), openDebtAges(ledger.site)]
-  const { history, members } = await walkBook(context, ledger, (event, known) => {
+  const { history, members } = await walkLedger(context, ledger, (event, known) => {
     ages.take(event)
     const charged = chargedToAuthority(event, known)
     if (charged) for (const sums of [granted, grantedAges]) sums.take(charged)
   })
-  if (other !== undefined) expectMember(other, members, ledger)
+  if (other !== undefined) requireMember(other, members, ledger)
   const terms = await invoiceTerms(context, sources)
   const rows = balancesOf(ledger.site, history.sums())
     .filter(({ site }) => other === undefined || site === other)
@@ -186,10 +186,10 @@ function amountCells({ agreed, claimed, disputed, settled }: Amounts): string[] 
  * Returns the net debt of each pair whose ledgers are both available, because both sites must sign.
  * If the ledgers differ, the smaller amount is used, which excludes statements in transit.
  */
-async function debtsIn(context: Context, { books: sources }: Books): Promise<Debt[]> {
+async function debtsIn(context: Context, { books: sources }: LedgerSources): Promise<Debt[]> {
   const nets = new Map<SiteName, ReadonlyMap<SiteName, bigint>>()
   for (const ledger of sources) {
-    const { history } = await walkBook(context, ledger, () => undefined)
+    const { history } = await walkLedger(context, ledger, () => undefined)
     const rows = balancesOf(ledger.site, history.sums())
     nets.set(ledger.site, new Map(rows.map(({ site, net }) => [site, net])))
   }

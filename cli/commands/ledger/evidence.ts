@@ -8,7 +8,7 @@ import { shellWord } from '../../../protocol/base/shell-word.ts'
 import {
   checkEvidence,
   evidenceBytesMax,
-  type ProvenLie,
+  type ProvenMisbehavior,
 } from '../../../protocol/rules/ledger/evidence.ts'
 import { wrap, type Command, type Context } from '../../base/command.ts'
 import { CommandFailure, exitCodes, failure, messageOf, usageFailure } from '../../base/failure.ts'
@@ -162,7 +162,7 @@ async function check(context: Context, positionals: readonly string[]): Promise<
   }
 }
 
-function proofText({ style }: Context, proof: ProvenLie): string {
+function proofText({ style }: Context, proof: ProvenMisbehavior): string {
   return (
     `${style.bold(proof.accused)} misbehaved in epoch ` +
     `${proof.epoch}: it ${printable(proof.what)}\n  ` +

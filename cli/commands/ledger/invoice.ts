@@ -13,12 +13,12 @@ import { invoiceHtml } from '../../accounting/invoice-html.ts'
 import { billingOption, invoiceTerms } from '../../accounting/invoice-terms.ts'
 import { invoiceJson, invoiceText } from '../../accounting/invoice-text.ts'
 import {
-  chooseBook,
-  expectMember,
-  openBooks,
+  selectLedger,
+  requireMember,
+  openLedgers,
   siteArgument,
-  walkBook,
-  type Book,
+  walkLedger,
+  type LedgerSource,
 } from '../../accounting/open-ledgers.ts'
 import { parsePeriod, type NamedPeriod } from '../../accounting/period.ts'
 import type { Command, Context } from '../../base/command.ts'
@@ -80,21 +80,21 @@ async function runInvoice(context: Context): Promise<number> {
   if (more.length > 0 && directories.length === 0) {
     throw usageFailure(`expected one site, got ${args.words.join(' ')}`)
   }
-  const sources = await openBooks(context, [...directories, ...more])
-  const ledger = chooseBook(sources, { as: args.value('as'), other: them })
+  const sources = await openLedgers(context, [...directories, ...more])
+  const ledger = selectLedger(sources, { as: args.value('as'), other: them })
   if (ledger.site === them) {
     throw usageFailure(`${them} cannot invoice itself; specify another site`)
   }
   const account = args.flag('allocations') ? ('allocations' as const) : undefined
   const writer = openInvoice({ us: ledger.site, them, period, ...(account && { account }) })
   let hasAllocationWork = false
-  const { history, members } = await walkBook(context, ledger, (event, known) => {
+  const { history, members } = await walkLedger(context, ledger, (event, known) => {
     const charged = chargedToAuthority(event, known)
     hasAllocationWork ||= charged?.kind === 'accepted' && charged.hold.home === them
     const taken = account ? charged : event
     if (taken) writer.take(taken)
   })
-  expectMember(them, members, ledger)
+  requireMember(them, members, ledger)
   const written = writer.result(history)
   if (!written.ok) {
     throw failure(
@@ -138,7 +138,7 @@ function documentOf(
     head,
   }: {
     readonly format: Format
-    readonly book: Book
+    readonly book: LedgerSource
     readonly period: NamedPeriod
     readonly head: InvoiceHead | undefined
   },

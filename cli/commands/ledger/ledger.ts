@@ -17,7 +17,7 @@ import { credits, cut, jsonText, plural, printable, table } from '../../base/out
 import { receipt } from './receipt.ts'
 import { recoverLedger, rootKeyOption, rotateKeys } from './repair.ts'
 import { digest, documents, prune, snapshot } from './retention.ts'
-import { requestStatement, statementOptions, statementUsage, statementVerbs } from './statements.ts'
+import { requestStatement, statementOptions, statementUsage, statementActions } from './statements.ts'
 
 const ledgerNotes = [
   "'entries' lists the signed statements in ledger order. 'export' writes the ledger to DIR " +
@@ -115,8 +115,8 @@ export const ledger: Command = {
 
 async function runLedger(context: Context): Promise<number> {
   const [action, ...positionals] = context.args.words
-  const isStatement = action !== undefined && Object.hasOwn(statementVerbs, action)
-  if (isStatement) return statementVerbs[action]!(context, positionals)
+  const isStatement = action !== undefined && Object.hasOwn(statementActions, action)
+  if (isStatement) return statementActions[action]!(context, positionals)
   switch (action) {
     case undefined:
     case 'summary':

@@ -13,12 +13,12 @@ import type { SiteName } from '../../../protocol/base/ids.ts'
 import { formatCredits, zeroMicrocredits } from '../../../protocol/base/units.ts'
 import { priorMicrocredits } from '../../../protocol/rules/market/reputation.ts'
 import {
-  chooseBook,
-  expectMember,
-  openBooks,
+  selectLedger,
+  requireMember,
+  openLedgers,
   siteArgument,
-  walkBook,
-  type Books,
+  walkLedger,
+  type LedgerSources,
 } from '../../accounting/open-ledgers.ts'
 import { parseDay } from '../../accounting/period.ts'
 import { numberOption } from '../../base/arguments.ts'
@@ -77,7 +77,7 @@ async function runReputation(context: Context): Promise<number> {
   }
   const asOfEpochMs = asOf(context)
   const shown = numberOption(args, 'limit', { min: 0, max: 9_999 }) ?? 20
-  const sources = await openBooks(context, [...directories, ...more])
+  const sources = await openLedgers(context, [...directories, ...more])
   const scores = await scoreAll(context, sources, subject, asOfEpochMs)
   await terminal.out.write(
     json
@@ -104,7 +104,7 @@ function asOf({ args, terminal }: Context): number {
  */
 async function scoreAll(
   context: Context,
-  all: Books,
+  all: LedgerSources,
   subject: SiteName,
   asOfEpochMs: number,
 ): Promise<Reputation[]> {
@@ -112,8 +112,8 @@ async function scoreAll(
   const observers =
     as === undefined
       ? all.books.filter(({ site }) => site !== subject)
-      : [chooseBook(all, { as, other: undefined })]
-  if (observers.length === 0) chooseBook(all, { as, other: subject })
+      : [selectLedger(all, { as, other: undefined })]
+  if (observers.length === 0) selectLedger(all, { as, other: subject })
   if (as === subject)
     throw usageFailure(`${subject} cannot be its own observer; specify another site with --as`)
   const given = new Set(all.books.map(({ site }) => site))
@@ -131,7 +131,7 @@ async function scoreAll(
     ]),
   )
   for (const ledger of all.books) {
-    const { history, members } = await walkBook(context, ledger, (event) => {
+    const { history, members } = await walkLedger(context, ledger, (event) => {
       addOutcomes(outcomesOf(ledger.site, event))
       const isOwnProof =
         event.kind === 'accused' && event.accused === subject && event.said.by === ledger.site
@@ -139,7 +139,7 @@ async function scoreAll(
     })
     addOutcomes(unpaidOutcomes(history))
     histories.set(ledger.site, history)
-    expectMember(subject, members, ledger)
+    requireMember(subject, members, ledger)
   }
   const challenged = all.origin === 'node' && (await isChallenged(context, subject))
   return [...scores.values()].map((score) => score.result({ challenged }))

@@ -4,7 +4,7 @@
 
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
-import type { OpenRow, SpokenResponse } from '../../../node/http/api/ledger.ts'
+import type { OpenRow, IssuedResponse } from '../../../node/http/api/ledger.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { parseSiteName } from '../../../protocol/base/ids.ts'
 import { parseCredits } from '../../../protocol/base/units.ts'
@@ -58,7 +58,7 @@ export const statementUsage = [
 
 type Run = (context: Context, positionals: readonly string[]) => Promise<number>
 
-export const statementVerbs: Readonly<Record<string, Run>> = {
+export const statementActions: Readonly<Record<string, Run>> = {
   open: listOpen,
   accept: (context, positionals) => {
     const [hold, amount] = expectArguments(positionals, ['HOLD', 'CREDITS'], 1)
@@ -225,7 +225,7 @@ export async function requestStatement(
   route = '/v1/ledger/word',
 ): Promise<number> {
   const { terminal, json } = context
-  const response = await context.client().post<SpokenResponse>(route, body)
+  const response = await context.client().post<IssuedResponse>(route, body)
   if (json) {
     await terminal.out.write(jsonText(response))
     return exitCodes.done

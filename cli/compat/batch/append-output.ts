@@ -26,7 +26,7 @@ import { basename, dirname, join } from 'node:path'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { failure } from '../../base/failure.ts'
 import type { Write } from './atomic-write.ts'
-import { isGone } from './file-hashes.ts'
+import { isMissingFile } from './file-hashes.ts'
 import type { JobRecord, Records } from './records.ts'
 import { partPrefix } from './share.ts'
 
@@ -141,7 +141,7 @@ async function statOf(path: string): Promise<Stats | undefined> {
   try {
     return await stat(path)
   } catch (error) {
-    if (isGone(error)) return undefined
+    if (isMissingFile(error)) return undefined
     throw error
   }
 }

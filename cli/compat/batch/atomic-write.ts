@@ -18,7 +18,7 @@ import { partPrefix } from './share.ts'
 
 export type Write = (handle: FileHandle) => Promise<void>
 
-export async function writeWhole(into: string, mode: number, write: Write): Promise<void> {
+export async function writeAtomically(into: string, mode: number, write: Write): Promise<void> {
   const part = join(dirname(into), `${partPrefix}${process.pid}`)
   try {
     await writeTo(part, write, mode)
@@ -35,7 +35,7 @@ export async function writeOutput(target: string, write: Write): Promise<void> {
   const into = exists ? await realpath(target).catch(() => undefined) : target
   const mode = into === undefined ? undefined : await replaceableMode(into)
   if (into === undefined || mode === undefined) return writeTo(target, write)
-  await writeWhole(into, mode, async (handle) => {
+  await writeAtomically(into, mode, async (handle) => {
     if (exists) await handle.chmod(mode)
     await write(handle)
   })

@@ -11,7 +11,7 @@ import { fileURLToPath } from 'node:url'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, exitCodes } from '../../base/failure.ts'
 import type { Terminal } from '../../base/terminal.ts'
-import { listAgain } from './late-files.ts'
+import { rescanDue } from './late-files.ts'
 import { openRecords, type Records } from './records.ts'
 import { copyBackOpen } from './rows.ts'
 
@@ -53,7 +53,7 @@ export function startHelper(context: Context): void {
   child.unref()
 }
 
-/** Runs the helper until all jobs submitted to this daemon have been copied back. */ export async function bring(
+/** Runs the helper until all jobs submitted to this daemon have been copied back. */ export async function runCopyBackHelper(
   context: Context,
 ): Promise<number> {
   const { terminal, directory } = context
@@ -93,7 +93,7 @@ async function listLateFiles(
 ): Promise<void> {
   while (!signal.aborted) {
     try {
-      await listAgain(context, records)
+      await rescanDue(context, records)
     } catch (error) {
       // If the directory is unreadable now, the job still starts after its delay.
       if (!(error instanceof CommandFailure)) throw error

@@ -8,7 +8,7 @@ import { appendFile } from 'node:fs/promises'
 import { basename, resolve } from 'node:path'
 import type { BatchRow, ResultTree, TreeListing } from '../../../node/http/api/batch.ts'
 import { decimalOf } from '../../../protocol/base/decimal-id.ts'
-import { pathFault } from '../../../protocol/rules/jobs/manifest.ts'
+import { pathErrorOf } from '../../../protocol/rules/jobs/manifest.ts'
 import { streamNames } from '../../../protocol/rules/jobs/results.ts'
 import { overflowText, unreturnedLines } from '../../../protocol/rules/jobs/unreturned-text.ts'
 import type { Context } from '../../base/command.ts'
@@ -55,7 +55,7 @@ export async function copyBack(
 }
 
 /** Returns whether a task's files have been copied back, so that it may be shown as finished. */
-export function isBack(record: JobRecord | undefined, task: number): boolean {
+export function isCopiedBack(record: JobRecord | undefined, task: number): boolean {
   return record === undefined || record.whole || record.brought.includes(task)
 }
 
@@ -142,7 +142,7 @@ async function copyTaskBack(context: Context, one: Task): Promise<Messages> {
 }
 
 function requirePath(path: string): void {
-  const problem = pathFault(path)
+  const problem = pathErrorOf(path)
   if (problem)
     throw failure('bad_path', `the daemon returned an invalid result path '${path}' (${problem})`)
 }

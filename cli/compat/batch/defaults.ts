@@ -51,7 +51,7 @@ const sbatchFlags: Readonly<Record<string, string>> = {
 }
 
 /** Returns the options that override the script but not the command line. */
-export function strongerOptions(dialect: Dialect, env: Variables): string[] {
+export function overridingOptions(dialect: Dialect, env: Variables): string[] {
   if (dialect === 'pbs' || dialect === 'torque') {
     const prefix = env['PBS_DPREFIX']
     return prefix === undefined ? [] : ['-C', prefix]
@@ -68,7 +68,7 @@ export function strongerOptions(dialect: Dialect, env: Variables): string[] {
 }
 
 /** Returns the options that apply only if neither the script nor the command line sets them. */
-export function weakerOptions(
+export function fallbackOptions(
   dialect: Dialect,
   { env, cwd }: Pick<Terminal, 'env' | 'cwd'>,
 ): string[] {

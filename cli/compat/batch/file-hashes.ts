@@ -21,7 +21,7 @@ const cacheFilesMin = 200
 const cachedRootsMax = 256
 
 /** Returns whether the error means that the file does not exist or was removed. */
-export function isGone(error: unknown): boolean {
+export function isMissingFile(error: unknown): boolean {
   const { code } = error as NodeJS.ErrnoException
   return code === 'ENOENT' || code === 'ENOTDIR' || code === 'ESTALE'
 }
@@ -43,7 +43,7 @@ export async function hashOf(
     if (read) cache.set(path, read.stats, read.hashes)
     return read
   } catch (error) {
-    if (isGone(error)) return undefined
+    if (isMissingFile(error)) return undefined
     throw failure('no_input', `cannot read ${path}: ${(error as Error).message}`)
   }
 }

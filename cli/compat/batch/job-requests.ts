@@ -11,20 +11,20 @@ import type { JobOptions } from '../../../protocol/scripts/options/job-options.t
 import type { Context } from '../../base/command.ts'
 import { CommandFailure } from '../../base/failure.ts'
 import { freshNonce } from '../../base/user-key.ts'
-import { askVerb, type Constraint } from '../../jobs/job-home.ts'
+import { requestControl, type RequestParams } from '../../jobs/job-home.ts'
 import { constraintsOf } from '../../submit/constraints.ts'
 import { beginEpochMs } from '../../submit/start-conditions.ts'
 import { badUsage } from './getopt.ts'
 import { readId, type NamedJob } from './job-ids.ts'
 
-export async function askJob(
+export async function sendJobRequest(
   context: Context,
   named: NamedJob,
   verb: JobRequest['verb'],
-  constraint: Constraint = {},
+  constraint: RequestParams = {},
 ): Promise<void> {
   const { job, tasks } = named
-  await askVerb(
+  await requestControl(
     context,
     { job, site: '' },
     {
@@ -37,9 +37,9 @@ export async function askJob(
   )
 }
 
-export interface Asks {
+export interface ControlRequest {
   readonly verb: JobRequest['verb']
-  readonly wish?: Constraint
+  readonly wish?: RequestParams
   /** Formats the message for an unknown job id. `unknownCode` is the exit code in that case. */
   unknown(text: string): string
   readonly unknownCode: number
@@ -51,10 +51,10 @@ export interface Asks {
 }
 
 /** Sends a request for each id, and continues if one is rejected. Returns the exit code. */
-export async function askEach(
+export async function sendToEachJob(
   context: Context,
   ids: readonly string[],
-  request: Asks,
+  request: ControlRequest,
 ): Promise<number> {
   const { out, err } = context.terminal
   let worst = 0
@@ -62,7 +62,7 @@ export async function askEach(
     const named = readId(text)
     try {
       if (!named) throw new CommandFailure(1, 'not_found', '')
-      await askJob(context, named, request.verb, request.wish)
+      await sendJobRequest(context, named, request.verb, request.wish)
       if (request.done) await out.write(`${request.done(text)}\n`)
     } catch (error) {
       if (!(error instanceof CommandFailure) || error.code === 'unreachable') throw error
@@ -77,7 +77,7 @@ export async function askEach(
   return worst
 }
 
-export function signalOf(command: string, name: string): NonNullable<Constraint['signal']> {
+export function signalOf(command: string, name: string): NonNullable<RequestParams['signal']> {
   const found = signalNames.find((one) => one === name || String(signalNumber(one)) === name)
   if (found) return found
   throw badUsage(

@@ -8,16 +8,16 @@
 import type { Context } from '../../base/command.ts'
 import { CommandFailure } from '../../base/failure.ts'
 import { freshNonce } from '../../base/user-key.ts'
-import { askVerb } from '../../jobs/job-home.ts'
+import { requestControl } from '../../jobs/job-home.ts'
 import { packSnapshot } from '../../submit/inputs.ts'
 import { uploadSnapshot } from '../../submit/upload.ts'
-import type { LateLook, Records } from './records.ts'
+import type { PendingRescan, Records } from './records.ts'
 import { digestOf, listShare, shareAt, type Listing, type Share } from './share.ts'
 
 /** Time that a program has after submission to write the job's files. */
-export const lookAfterMs = 1_000
+export const rescanDelayMs = 1_000
 /** Delay after which a job starts if its directory is not rescanned. */
-export const beginAfterMs = 10_000
+export const startDelayMs = 10_000
 const concurrentRequests = 8
 const noLine = { show: () => undefined, print: () => undefined, clear: () => undefined }
 
@@ -34,10 +34,10 @@ export function listingOf({ manifest }: Pick<Listing, 'manifest'>) {
 }
 
 /** Rescans the job directories that are due. Returns the number of jobs that are not yet due. */
-export async function listAgain(context: Context, records: Records): Promise<number> {
+export async function rescanDue(context: Context, records: Records): Promise<number> {
   const rescans = records.looks(context.directory)
   const due = rescans.filter(
-    ({ epochMs }) => context.terminal.nowEpochMs() >= epochMs + lookAfterMs,
+    ({ epochMs }) => context.terminal.nowEpochMs() >= epochMs + rescanDelayMs,
   )
   // Jobs from the same directory share one scan.
   const groups = Map.groupBy(due, ({ root, parts }) => JSON.stringify([root, parts]))
@@ -50,12 +50,12 @@ export async function listAgain(context: Context, records: Records): Promise<num
 async function rescanDirectory(
   context: Context,
   records: Records,
-  rescans: readonly LateLook[],
+  rescans: readonly PendingRescan[],
 ): Promise<void> {
   const { root, parts } = rescans[0]!
   const share: Share = { ...shareAt(root), ...(parts && { parts }) }
   const isRecent = (epochMs: number): boolean =>
-    context.terminal.nowEpochMs() < epochMs + beginAfterMs / 2
+    context.terminal.nowEpochMs() < epochMs + startDelayMs / 2
   let now: { readonly tree: string; readonly bytes: number; readonly listing: Listing } | undefined
   try {
     const listing = await listShare(share, context.terminal)
@@ -76,10 +76,10 @@ async function rescanDirectory(
     }),
   )
 
-  async function begin({ job, tree, epochMs, beginEpochMs }: LateLook): Promise<void> {
+  async function begin({ job, tree, epochMs, beginEpochMs }: PendingRescan): Promise<void> {
     const hasChanged = now !== undefined && now.tree !== '' && now.tree !== tree
     try {
-      await askVerb(
+      await requestControl(
         context,
         { job, site: '' },
         {

@@ -16,11 +16,11 @@ import {
   linkDestination,
   utimeOf,
 } from '../../../protocol/rules/jobs/file-attributes.ts'
-import { besideNames } from '../../../protocol/rules/jobs/inherit.ts'
+import { conflictCopyNames } from '../../../protocol/rules/jobs/inherit.ts'
 import type { Context } from '../../base/command.ts'
 import { failure } from '../../base/failure.ts'
 import { withDirectoriesAbove } from '../../submit/path-warnings.ts'
-import { writeWhole } from './atomic-write.ts'
+import { writeAtomically } from './atomic-write.ts'
 import { ignoreName } from './ignore-file.ts'
 import { digestNow, type Share } from './share.ts'
 
@@ -270,7 +270,7 @@ async function pathBesideLink(
   for (let count = 1; count < names.length; count++) {
     const link = names.slice(0, count).join('/')
     if (!(await lstat(join(root, link)).catch(() => undefined))?.isSymbolicLink()) continue
-    const beside = besideNames(link, job)[0]!
+    const beside = conflictCopyNames(link, job)[0]!
     if (!crowded.has(`${link}/`)) {
       notes.push(
         `results are not written through the symbolic link ${join(root, link)}; they are ` +
@@ -298,7 +298,7 @@ async function conflictCopyPath(
   { path, digest }: ResultFile,
 ): Promise<string | undefined> {
   const { root } = merge.share
-  for (const name of besideNames(path, merge.job)) {
+  for (const name of conflictCopyNames(path, merge.job)) {
     const location =
       (await safePath(root, name)) ??
       (await pathBesideLink(merge, name)) ??
@@ -315,7 +315,7 @@ async function fetchInto(
   into: string,
 ): Promise<string> {
   await mkdir(dirname(into), { recursive: true })
-  await writeWhole(into, file.executable ? 0o777 : 0o666, async (handle) => {
+  await writeAtomically(into, file.executable ? 0o777 : 0o666, async (handle) => {
     let size = 0
     const pieces = context.client().bytes(`/v1/jobs/${job}/tree/file`, { task, path: file.path })
     for await (const piece of pieces) {

@@ -57,7 +57,7 @@ export interface JobRecord {
 }
 
 /** A pending rescan of a job's directory before the job starts. */
-export interface LateLook {
+export interface PendingRescan {
   readonly job: string
   readonly node: string
   readonly root: string
@@ -79,8 +79,8 @@ export interface Records {
   /** Returns the directory listing that was sent with the job. */
   listing(job: string): TreeListing
   remove(job: string): void
-  lookLater(rescan: LateLook): void
-  looks(node: string): readonly LateLook[]
+  lookLater(rescan: PendingRescan): void
+  looks(node: string): readonly PendingRescan[]
   isLate(job: string): boolean
   looked(job: string): void
   /** Stores messages about a job's results until a command prints them. */
@@ -167,7 +167,7 @@ export function openRecords(terminal: Terminal): Records {
     lookLater: (rescan) => write(join(rescanDirectory, rescan.job), JSON.stringify(rescan)),
     looks: (node) =>
       readdirSync(rescanDirectory)
-        .flatMap((job) => read<LateLook>(join(rescanDirectory, job)) ?? [])
+        .flatMap((job) => read<PendingRescan>(join(rescanDirectory, job)) ?? [])
         .filter((rescan) => rescan.node === node),
     isLate: (job) => existsSync(join(rescanDirectory, job)),
     looked: (job) => rmSync(join(rescanDirectory, job), { force: true }),

@@ -20,7 +20,7 @@ import { legacyWaitReason, taskReasonOf } from '../../../protocol/rules/jobs/leg
 import type { Wait } from '../../../protocol/rules/jobs/wait-reason.ts'
 import type { Context } from '../../base/command.ts'
 import { userName } from '../../base/user-key.ts'
-import { copyBack, isBack } from './copy-back.ts'
+import { copyBack, isCopiedBack } from './copy-back.ts'
 import { readId, type NamedJob } from './job-ids.ts'
 import { openRecords, type JobRecord, type Records } from './records.ts'
 
@@ -68,7 +68,7 @@ export interface Line {
   readonly memoryBytesPeak?: number
 }
 
-export interface Asked {
+export interface LineQuery {
   /** Decimal job ids, optionally with tasks: `12`, `12_3`, `12[3-5]`, `12.3`, `12.site`. */
   readonly ids?: readonly string[]
   readonly state: 'open' | 'all'
@@ -86,7 +86,7 @@ const idsMax = 1_000
 const purgedAgeMs = 3_600_000
 
 /** Queries the daemon, copies back the results of finished tasks, and returns the lines to show. */
-export async function findLines(context: Context, query: Asked): Promise<Found> {
+export async function findLines(context: Context, query: LineQuery): Promise<Found> {
   const records = openRecords(context.terminal)
   const named = query.ids?.map((text) => ({ text, named: readId(text) }))
   const rows: BatchRow[] = []
@@ -224,7 +224,7 @@ function linesOf(row: BatchRow, record: JobRecord | undefined): Line[] {
         ],
   )
   const tasks = row.taskRows.map((task): Line => {
-    const state = stateOf(task, isBack(record, task.task))
+    const state = stateOf(task, isCopiedBack(record, task.task))
     const failed = state === 'failed' || state === 'walltime' || state === 'memory'
     return {
       ...base,

@@ -7,12 +7,12 @@ import { basename, isAbsolute, join, resolve } from 'node:path'
 import { limits } from '../../../protocol/base/limits.ts'
 import { formatBytes } from '../../../protocol/base/units.ts'
 import {
-  describeFault,
+  formatDirectiveError,
   readArguments,
   readDirectives,
   type Directives,
 } from '../../../protocol/scripts/directives.ts'
-import { encodingFault } from '../../../protocol/scripts/encoding-check.ts'
+import { encodingError } from '../../../protocol/scripts/encoding-check.ts'
 import {
   overrideJobOptions,
   type JobOptions,
@@ -23,14 +23,14 @@ import type { Context } from '../../base/command.ts'
 import { CommandFailure } from '../../base/failure.ts'
 import { withNodeSize } from '../../submit/node-size.ts'
 import { scriptText, type ScriptText } from '../../submit/script-text.ts'
-import { defaultOptions, strongerOptions, weakerOptions } from './defaults.ts'
+import { defaultOptions, overridingOptions, fallbackOptions } from './defaults.ts'
 import { ignoredNotes } from './ignored-options.ts'
 import { emptyDirectory, type Dialect, type JobRecord } from './records.ts'
 import { sequence } from './stream-files.ts'
 import type { BatchJob } from './submission.ts'
 
 /** A script generated for a client that submits a command instead of a script. */
-export interface MadeScript {
+export interface GeneratedScript {
   readonly script: string
   readonly command: string
   /** These override all other options. */
@@ -116,17 +116,17 @@ export async function readBatchScript(
   context: Context,
   dialect: Dialect,
   args: readonly string[],
-  generated?: MadeScript,
+  generated?: GeneratedScript,
 ): Promise<BatchScript> {
   const { terminal } = context
   const conventions = conventionsByDialect[dialect]
   const line = readArguments(dialect, args)
-  if (!line.ok) throw refused(conventions.command, line.refusal.faults.map(describeFault))
+  if (!line.ok) throw refused(conventions.command, line.refusal.faults.map(formatDirectiveError))
   const found = generated ? fromGenerated(generated) : scriptOf(context, conventions, line.value)
   const errors = scriptErrors(conventions, found)
   if (errors.length > 0) throw refused(conventions.command, errors)
-  const variables = strongerOptions(dialect, terminal.env)
-  const defaults = weakerOptions(dialect, terminal)
+  const variables = overridingOptions(dialect, terminal.env)
+  const defaults = fallbackOptions(dialect, terminal)
   // The script determines nodes and cores. Defaults must not change them.
   const { cores: _cores, ...defaultValues } = defaultOptions(terminal.env)
   const read = await withNodeSize(context, (node) =>
@@ -139,7 +139,7 @@ export async function readBatchScript(
       node,
     }),
   )
-  if (!read.ok) throw refused(conventions.command, read.refusal.faults.map(describeFault))
+  if (!read.ok) throw refused(conventions.command, read.refusal.faults.map(formatDirectiveError))
   const options = overrideJobOptions(read.value.options, generated?.options ?? {})
   const name = options.name ?? found.name
   const workDirectory = options.workDirectory ?? '.'
@@ -199,7 +199,7 @@ interface FoundScript {
   readonly path: string
 }
 
-function fromGenerated({ script, command }: MadeScript): FoundScript {
+function fromGenerated({ script, command }: GeneratedScript): FoundScript {
   return { script, directives: '#!/bin/sh\n', args: [], name: basename(command), path: command }
 }
 
@@ -284,7 +284,7 @@ function scriptErrors(conventions: Conventions, { script, directives }: FoundScr
       'instead of expected UNIX line breaks (\\n).',
     ]
   }
-  const error = encodingFault(directives)
+  const error = encodingError(directives)
   if (error && !directives.includes('\r\n')) return [error.detail]
   if (conventions.shell === undefined && !script.startsWith('#!')) {
     return [

@@ -20,18 +20,18 @@ import {
   type ManifestLink,
 } from '../../../protocol/rules/jobs/file-attributes.ts'
 import {
-  faultTexts,
-  pathFault,
+  pathErrorTexts,
+  pathErrorOf,
   type Manifest,
   type ManifestFile,
 } from '../../../protocol/rules/jobs/manifest.ts'
 import { ownSoftwareFix } from '../../../protocol/scripts/script-warnings.ts'
 import { failure, usageFailure } from '../../base/failure.ts'
 import type { Terminal } from '../../base/terminal.ts'
-import type { ChunkPlace } from '../../submit/inputs.ts'
+import type { ChunkLocation } from '../../submit/inputs.ts'
 import { readLink, type FoundLink } from '../../submit/links.ts'
 import { isSoftware, systemDirectories, withDirectoriesAbove } from '../../submit/path-warnings.ts'
-import { hashOf, isGone, openHashes, readHashes } from './file-hashes.ts'
+import { hashOf, isMissingFile, openHashes, readHashes } from './file-hashes.ts'
 import { ignoreName, readIgnored, type Ignores } from './ignore-file.ts'
 import { pathsNamed } from './named-paths.ts'
 
@@ -48,15 +48,15 @@ export interface Share {
 }
 
 /** A path that is not sent, and the reason. */
-export interface LeftBehind {
+export interface OmittedPath {
   readonly path: string
   readonly why: string
 }
 
 export interface Listing {
   readonly manifest: Manifest
-  readonly chunks: Map<Hash, ChunkPlace>
-  readonly left: readonly LeftBehind[]
+  readonly chunks: Map<Hash, ChunkLocation>
+  readonly left: readonly OmittedPath[]
 }
 
 /** Name prefix of the temporary files that are written during copy-back. */
@@ -138,7 +138,7 @@ export async function listShare(
   for (const part of share.parts?.slice(1) ?? []) await addReferenced(share, part, found)
   const listed = [...found.files]
   const cache = await openHashes(share.root, terminal)
-  const chunks = new Map<Hash, ChunkPlace>()
+  const chunks = new Map<Hash, ChunkLocation>()
   const files: ManifestFile[] = []
   let next = 0
   const worker = async (): Promise<void> => {
@@ -189,7 +189,7 @@ export async function digestNow(path: string): Promise<string | undefined> {
     const read = await readHashes(path)
     return read && digestOf(read.hashes)
   } catch (error) {
-    if (isGone(error)) return undefined
+    if (isMissingFile(error)) return undefined
     throw error
   }
 }
@@ -199,7 +199,7 @@ interface Found {
   /** Empty directories. */
   readonly directories: Set<string>
   readonly links: Map<string, FoundLink>
-  readonly left: LeftBehind[]
+  readonly left: OmittedPath[]
   bytes: number
 }
 
@@ -213,7 +213,7 @@ async function walk(share: Share, path: string, found: Found, real?: string): Pr
   try {
     entries = await readdir(directory, { withFileTypes: true })
   } catch (error) {
-    if (isGone(error)) return
+    if (isMissingFile(error)) return
     throw failure('no_input', `cannot list ${directory}: ${(error as Error).message}`)
   }
   if (entries.length === 0 && path !== '') found.directories.add(path)
@@ -225,9 +225,9 @@ async function walk(share: Share, path: string, found: Found, real?: string): Pr
     // A link must not bypass the ignore file, unless it points directly to an ignored directory.
     if (realBelow && share.ignores(realBelow, isDirectory) && !share.ignores(real!, true)) continue
     const fullPath = join(directory, entry.name)
-    const problem = pathFault(below)
+    const problem = pathErrorOf(below)
     const omit = (why: string): number => found.left.push({ path: fullPath, why })
-    if (problem) omit(`the path ${faultTexts[problem]}`)
+    if (problem) omit(`the path ${pathErrorTexts[problem]}`)
     else if (await isUnreadable(fullPath)) omit('its name is not valid UTF-8')
     else if (entry.isDirectory()) await walk(share, below, found, realBelow)
     else if (entry.isFile()) await addFile(share, below, found)
@@ -242,7 +242,7 @@ async function walk(share: Share, path: string, found: Found, real?: string): Pr
  */
 async function isUnreadable(path: string): Promise<boolean> {
   if (!path.includes('\ufffd')) return false
-  return lstat(path).then(() => false, isGone)
+  return lstat(path).then(() => false, isMissingFile)
 }
 
 /** @param isCopy whether the link is in a linked directory */
@@ -282,7 +282,7 @@ async function addReferenced(share: Share, path: string, found: Found): Promise<
     if (status.isDirectory()) await walk(share, path, found)
     else await addFile(share, path, found)
   } catch (error) {
-    if (isGone(error)) return
+    if (isMissingFile(error)) return
     found.bytes = bytes
     for (const name of [...found.files.keys()].slice(size)) found.files.delete(name)
     for (const name of [...found.directories].slice(directories)) found.directories.delete(name)
@@ -296,7 +296,7 @@ async function addFile(share: Share, path: string, found: Found): Promise<void> 
   try {
     stats = await stat(join(share.root, path), { bigint: true })
   } catch (error) {
-    if (isGone(error)) return
+    if (isMissingFile(error)) return
     throw error
   }
   if (!stats.isFile() || found.files.has(path)) return

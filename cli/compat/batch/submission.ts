@@ -30,9 +30,9 @@ import { reportVariables } from '../../submit/variables.ts'
 import { helperMayRun, startHelper } from './copy-back-helper.ts'
 import { defaultOptions } from './defaults.ts'
 import { readId } from './job-ids.ts'
-import { beginAfterMs, listingOf } from './late-files.ts'
+import { startDelayMs, listingOf } from './late-files.ts'
 import { openRecords, type Dialect, type JobRecord } from './records.ts'
-import { listShare, openShare, type LeftBehind } from './share.ts'
+import { listShare, openShare, type OmittedPath } from './share.ts'
 import { variableOptions } from './variables.ts'
 
 export interface BatchJob {
@@ -120,7 +120,7 @@ async function submitOnce(context: Context, batch: BatchJob): Promise<Submitted>
     env: terminal.env,
     dialect: batch.dialect,
     after,
-    beginEpochMs: isLate ? Math.max(begins, now + beginAfterMs) : begins || undefined,
+    beginEpochMs: isLate ? Math.max(begins, now + startDelayMs) : begins || undefined,
     ...(!batch.hasNoDirectory && { seenAt: share.root }),
   })
   const { document: drawn, notes } = await preflight(context, draft, options)
@@ -177,7 +177,7 @@ async function warnOfLongId({ terminal }: Context, document: JobDocument): Promi
 }
 
 /** Reports the files that are not sent, so that a job never silently runs on partial data. */
-async function reportOmitted({ terminal }: Context, left: readonly LeftBehind[]): Promise<void> {
+async function reportOmitted({ terminal }: Context, left: readonly OmittedPath[]): Promise<void> {
   const lines = left.slice(0, leftShown).map(({ path, why }) => `${path} is not sent: ${why}`)
   if (left.length > leftShown) lines.push(`and ${left.length - leftShown} more are not sent`)
   if (lines.length === 0) return

@@ -13,7 +13,7 @@ export const helperName = 'gridnode-drmaa'
 /** Library names required by programs linked against Grid Engine's library or slurm-drmaa. */
 const linkNames = ['libdrmaa.so.1.0', 'libdrmaa.so.1']
 
-export function makeLibrary(directory: string): void {
+export function buildLibrary(directory: string): void {
   const missing = linkNames.map((name) => join(directory, name)).filter((link) => !isLinked(link))
   const part = join(directory, `${libraryName}.${process.pid}`)
   const source = fileURLToPath(new URL('./libdrmaa.c', import.meta.url))

@@ -9,7 +9,7 @@ import { CommandFailure, exitCodes } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
 import { ignoredNotes } from '../batch/ignored-options.ts'
 import { readId } from '../batch/job-ids.ts'
-import { askJob } from '../batch/job-requests.ts'
+import { sendJobRequest } from '../batch/job-requests.ts'
 import type { Dialect } from '../batch/records.ts'
 import { eachTask, endedStates, findLines, type Line, type LineState } from '../batch/rows.ts'
 import { readBatchScript } from '../batch/script.ts'
@@ -210,7 +210,7 @@ async function control(
     const named = readId(one)
     if (!named) throw new DrmaaError(drmaaErrors.invalidJob, `job ${one} not found`)
     try {
-      await askJob(context, named, verb)
+      await sendJobRequest(context, named, verb)
     } catch (error) {
       if (!(error instanceof CommandFailure)) throw error
       if (error.code === 'unreachable' || error.code === 'not_found') throw error

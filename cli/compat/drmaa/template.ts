@@ -9,7 +9,7 @@ import type { BeginOption, JobOptions } from '../../../protocol/scripts/options/
 import { mailUser } from '../../../protocol/scripts/options/mail-events.ts'
 import { splitWords } from '../../../protocol/scripts/options/script-lines.ts'
 import type { Dialect } from '../batch/records.ts'
-import type { MadeScript } from '../batch/script.ts'
+import type { GeneratedScript } from '../batch/script.ts'
 import { jobEnvironment, variablesOf } from './environment.ts'
 import { DrmaaError, drmaaErrors } from './errors.ts'
 import { aboveIndex, indexPlaceholder, taskScript } from './task-script.ts'
@@ -17,7 +17,7 @@ import { aboveIndex, indexPlaceholder, taskScript } from './task-script.ts'
 export interface Template {
   /** Native options in the dialect's syntax. */
   readonly native: readonly string[]
-  readonly made: MadeScript
+  readonly made: GeneratedScript
   /** The client's environment at submission. */
   readonly env: Readonly<Record<string, string>>
   /** Variables in `drmaa_v_env` that are not exported to the job. */

@@ -3,14 +3,14 @@
 
 import type { NodeInfo, OfferRow } from '../../../node/http/api/jobs.ts'
 import { formatRanges } from '../../../protocol/base/ranges.ts'
-import { describeFault, readArguments } from '../../../protocol/scripts/directives.ts'
+import { formatDirectiveError, readArguments } from '../../../protocol/scripts/directives.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, exitCodes } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
 import { userName } from '../../base/user-key.ts'
 import { badUsage, getopt, type Parsed } from '../batch/getopt.ts'
 import { splitIds, withTasks } from '../batch/job-ids.ts'
-import { askEach, changeOf, type Asks } from '../batch/job-requests.ts'
+import { sendToEachJob, changeOf, type ControlRequest } from '../batch/job-requests.ts'
 import { namedIds } from '../batch/named-ids.ts'
 import {
   elapsedSeconds,
@@ -319,7 +319,7 @@ function account(line: Line): string {
     .join('')}`
 }
 
-function controlRequest(command: string, verb: Asks['verb'], done: Asks['done'] & {}): Asks {
+function controlRequest(command: string, verb: ControlRequest['verb'], done: ControlRequest['done'] & {}): ControlRequest {
   return {
     command,
     verb,
@@ -336,7 +336,7 @@ export async function qdel(context: Context, args: readonly string[]): Promise<n
     words: true,
   })
   const user = userName(context.terminal)
-  return askEach(
+  return sendToEachJob(
     context,
     await selectedIds(context, 'qdel', parsed),
     controlRequest('qdel', 'cancel', (id) => `${user} has registered the job ${id} for deletion`),
@@ -374,7 +374,7 @@ export function qholdOf(verb: 'hold' | 'release') {
   return async (context: Context, args: readonly string[]): Promise<number> => {
     const command = verb === 'hold' ? 'qhold' : 'qrls'
     const parsed = getopt(args, { command, options: ['h - =', ...selectionOptions], words: true })
-    return askEach(
+    return sendToEachJob(
       context,
       await selectedIds(context, command, parsed),
       controlRequest(command, verb, (id) => `modified hold of job ${id}`),
@@ -392,7 +392,7 @@ export async function qmod(context: Context, args: readonly string[]): Promise<n
     | undefined
   if (!verb)
     throw badUsage('qmod', `'${option}' is not supported by gridnode; use -sj, -usj or -rj`)
-  return askEach(
+  return sendToEachJob(
     context,
     await namedIds(context, splitIds(words)),
     controlRequest('qmod', verb, (id) => `job ${id}: ${verb}`),
@@ -401,20 +401,20 @@ export async function qmod(context: Context, args: readonly string[]): Promise<n
 
 export async function qalter(context: Context, args: readonly string[]): Promise<number> {
   const read = readArguments('grid_engine', args)
-  if (!read.ok) throw refused('qalter', read.refusal.faults.map(describeFault))
+  if (!read.ok) throw refused('qalter', read.refusal.faults.map(formatDirectiveError))
   const { options, operands } = read.value
   const ids = await namedIds(context, splitIds(operands))
   const change = changeOf('qalter', options, context.terminal.nowEpochMs())
   let worst = 0
   if (Object.keys(change).length > 0) {
     const request = controlRequest('qalter', 'alter', (id) => `modified job ${id}`)
-    worst = await askEach(context, ids, { ...request, wish: { change } })
+    worst = await sendToEachJob(context, ids, { ...request, wish: { change } })
   }
   if (options.hold === undefined) return worst
   const verb = options.hold ? 'hold' : 'release'
   return Math.max(
     worst,
-    await askEach(
+    await sendToEachJob(
       context,
       ids,
       controlRequest('qalter', verb, (id) => `modified hold of job ${id}`),

@@ -9,13 +9,13 @@ import type { Context } from '../../base/command.ts'
 import { CommandFailure, exitCodes } from '../../base/failure.ts'
 import { badUsage, getopt, type Parsed } from '../batch/getopt.ts'
 import { readId, withTasks } from '../batch/job-ids.ts'
-import { askEach, signalOf, type Asks } from '../batch/job-requests.ts'
+import { sendToEachJob, signalOf, type ControlRequest } from '../batch/job-requests.ts'
 import { findLines } from '../batch/rows.ts'
 import { readBatchScript } from '../batch/script.ts'
 import { submitBatch } from '../batch/submission.ts'
 import { waitForJob } from '../batch/wait.ts'
 import { lsfQueue, lsfStat } from './fields.ts'
-import { isNamed, refuseGroups, unknownCode } from './jobs.ts'
+import { isNamed, rejectGroups, unknownCode } from './jobs.ts'
 
 export async function bsub(context: Context, args: readonly string[]): Promise<number> {
   const { job, directives } = await readBatchScript(context, 'lsf', args)
@@ -59,7 +59,7 @@ async function warnIfScript({ terminal }: Context, word: string | undefined): Pr
   )
 }
 
-function controlRequest(command: string, verb: Asks['verb'], action: string): Asks {
+function controlRequest(command: string, verb: ControlRequest['verb'], action: string): ControlRequest {
   return {
     command,
     verb,
@@ -80,7 +80,7 @@ async function selectedIds(
 ): Promise<readonly string[]> {
   const named = parsed.operands.filter((word) => word !== '0')
   if (named.length > 0) return named
-  refuseGroups(command, parsed)
+  rejectGroups(command, parsed)
   if (parsed.operands.length === 0 && !['J', 'u', 'q', 'm'].some(parsed.has)) {
     throw badUsage(command, 'Job ID is not specified; use 0 for all of your jobs')
   }
@@ -110,10 +110,10 @@ export async function bkill(context: Context, args: readonly string[]): Promise<
   const ids = await selectedIds(context, 'bkill', parsed)
   const name = parsed.value('s')?.replace(/^SIG/, '')
   if (name === undefined || name === 'KILL' || name === '9') {
-    return askEach(context, ids, controlRequest('bkill', 'cancel', 'terminated'))
+    return sendToEachJob(context, ids, controlRequest('bkill', 'cancel', 'terminated'))
   }
   const request = controlRequest('bkill', 'signal', 'signaled')
-  return askEach(context, ids, { ...request, wish: { signal: signalOf('bkill', name) } })
+  return sendToEachJob(context, ids, { ...request, wish: { signal: signalOf('bkill', name) } })
 }
 
 /**
@@ -137,7 +137,7 @@ export function bstopOf(stop: boolean) {
       const verb = stop ? (placed ? 'suspend' : 'hold') : placed ? 'resume' : 'release'
       worst = Math.max(
         worst,
-        await askEach(context, [id], controlRequest(command, verb, stop ? 'stopped' : 'resumed')),
+        await sendToEachJob(context, [id], controlRequest(command, verb, stop ? 'stopped' : 'resumed')),
       )
     }
     return worst

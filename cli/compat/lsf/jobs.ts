@@ -1,7 +1,7 @@
 // Emulates `bjobs`, `bhist` and `bacct`, with the output formats that LSF clients parse.
 
 import type { NodeInfo } from '../../../node/http/api/jobs.ts'
-import { likeName } from '../../../protocol/base/name-pattern.ts'
+import { matchesNamePattern } from '../../../protocol/base/name-pattern.ts'
 import { rangesHave } from '../../../protocol/base/ranges.ts'
 import { isSameProject } from '../../../protocol/rules/jobs/users/project-name.ts'
 import type { Context } from '../../base/command.ts'
@@ -66,7 +66,7 @@ export async function bjobs(context: Context, args: readonly string[]): Promise<
   })
   const { out, err } = context.terminal
   const ids = parsed.operands.filter((word) => word !== '0')
-  refuseGroups('bjobs', parsed)
+  rejectGroups('bjobs', parsed)
   const found = await findLines(context, {
     ...(ids.length > 0 && { ids }),
     state: parsed.has('a') || parsed.has('d') ? 'all' : 'open',
@@ -99,11 +99,11 @@ export function isNamed({ row, task }: Line, name: string | undefined): boolean 
   if (name === undefined) return true
   const match = /^([^[]*)\[([^\]]*)\]$/.exec(name)
   const tasks = match && readTasks(match[2]!)
-  if (!match || !tasks) return likeName(name, row.name)
-  return likeName(match[1]!, row.name) && task !== undefined && rangesHave(tasks, task)
+  if (!match || !tasks) return matchesNamePattern(name, row.name)
+  return matchesNamePattern(match[1]!, row.name) && task !== undefined && rangesHave(tasks, task)
 }
 
-export function refuseGroups(command: string, parsed: Parsed): void {
+export function rejectGroups(command: string, parsed: Parsed): void {
   const found = ['g', 'G'].find(parsed.has)
   if (found) throw badUsage(command, `-${found}: groups are not supported`)
 }

@@ -12,7 +12,7 @@ import { submitBatch } from '../batch/submission.ts'
 import { escaped } from '../batch/value-text.ts'
 import { waitForJob } from '../batch/wait.ts'
 import {
-  isOver,
+  isPbsJobFinished,
   pbsAttributes,
   pbsId,
   pbsJobs,
@@ -156,7 +156,7 @@ export function qstatOf(flavor: PbsFlavor) {
  */
 function isHistory(job: PbsJob, view: PbsView, parsed: ReturnType<typeof getopt>): boolean {
   // An array task exists as long as its array does.
-  if (!isOver(job) || job.line.row.endedEpochMs === undefined) return false
+  if (!isPbsJobFinished(job) || job.line.row.endedEpochMs === undefined) return false
   if (view.flavour === 'pbs') return !parsed.has('history') && !parsed.has('finished')
   return !parsed.has('full') && !parsed.has('xml') && ageOf(job, view) > keepCompletedMs
 }
@@ -175,8 +175,8 @@ function isSelected(job: PbsJob, view: PbsView, { parsed, whole, finished }: Sel
   const state = pbsState(job, view)
   if (parsed.has('running') && !['R', 'B', 'E', 'S'].includes(state)) return false
   if (parsed.has('waiting') && !['Q', 'H', 'W'].includes(state)) return false
-  if (parsed.has('finished') && whole) return isOver(job)
-  if (!isOver(job) || !whole) return true
+  if (parsed.has('finished') && whole) return isPbsJobFinished(job)
+  if (!isPbsJobFinished(job) || !whole) return true
   return view.flavour === 'pbs' ? finished : ageOf(job, view) <= keepCompletedMs
 }
 

@@ -2,13 +2,13 @@
 // and `qmsg`.
 
 import { parseSiteName, type SiteName } from '../../../protocol/base/ids.ts'
-import { describeFault, readArguments } from '../../../protocol/scripts/directives.ts'
+import { formatDirectiveError, readArguments } from '../../../protocol/scripts/directives.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure } from '../../base/failure.ts'
-import type { Constraint } from '../../jobs/job-home.ts'
+import type { RequestParams } from '../../jobs/job-home.ts'
 import { badUsage, getopt } from '../batch/getopt.ts'
 import { withTasks } from '../batch/job-ids.ts'
-import { askEach, changeOf, signalOf, type Asks } from '../batch/job-requests.ts'
+import { sendToEachJob, changeOf, signalOf, type ControlRequest } from '../batch/job-requests.ts'
 import { refused } from '../batch/script.ts'
 import { unknownJobCode } from './commands.ts'
 import { pbsQueue, type PbsFlavor } from './fields.ts'
@@ -16,9 +16,9 @@ import { pbsQueue, type PbsFlavor } from './fields.ts'
 function controlRequest(
   command: string,
   flavor: PbsFlavor,
-  verb: Asks['verb'],
-  constraint?: Constraint,
-): Asks {
+  verb: ControlRequest['verb'],
+  constraint?: RequestParams,
+): ControlRequest {
   const error = flavor === 'torque' ? 'Error ' : ''
   return {
     command,
@@ -41,7 +41,7 @@ export function qdelOf(flavor: PbsFlavor) {
       options: ['wait W =', 'message m =', 'purge p', 'history x', 'array t ='],
     })
     const ids = idsOf('qdel', parsed.operands).map((id) => withTasks(id, parsed.value('array')))
-    return askEach(context, ids, controlRequest('qdel', flavor, 'cancel'))
+    return sendToEachJob(context, ids, controlRequest('qdel', flavor, 'cancel'))
   }
 }
 
@@ -60,7 +60,7 @@ export function qholdOf(flavor: PbsFlavor, verb: 'hold' | 'release') {
     const parsed = getopt(args, { command, options: ['holds h =', 'array t ='] })
     const ids = idsOf(command, parsed.operands).map((id) => withTasks(id, parsed.value('array')))
     if (!selectsUserHold(command, parsed.value('holds'))) return 0
-    return askEach(context, ids, controlRequest(command, flavor, verb))
+    return sendToEachJob(context, ids, controlRequest(command, flavor, verb))
   }
 }
 
@@ -70,9 +70,9 @@ export function qsigOf(flavor: PbsFlavor) {
     const ids = idsOf('qsig', parsed.operands)
     const name = (parsed.value('signal') ?? 'TERM').replace(/^SIG/, '')
     if (name === 'suspend' || name === 'resume') {
-      return askEach(context, ids, controlRequest('qsig', flavor, name))
+      return sendToEachJob(context, ids, controlRequest('qsig', flavor, name))
     }
-    return askEach(
+    return sendToEachJob(
       context,
       ids,
       controlRequest('qsig', flavor, 'signal', { signal: signalOf('qsig', name) }),
@@ -90,7 +90,7 @@ export function qmoveOf(flavor: PbsFlavor) {
     if (server !== undefined) {
       const site = parseSiteName(server)
       if (!site) throw badUsage('qmove', `${server} is not a valid site name`)
-      const moved = await askEach(
+      const moved = await sendToEachJob(
         context,
         ids,
         controlRequest('qmove', flavor, 'move', { sites: [site] as SiteName[] }),
@@ -98,14 +98,14 @@ export function qmoveOf(flavor: PbsFlavor) {
       if (moved !== 0 || queue === '') return moved
     }
     if (queue === pbsQueue) return 0
-    return askEach(context, ids, controlRequest('qmove', flavor, 'alter', { change: { queue } }))
+    return sendToEachJob(context, ids, controlRequest('qmove', flavor, 'alter', { change: { queue } }))
   }
 }
 
 export function qrerunOf(flavor: PbsFlavor) {
   return async (context: Context, args: readonly string[]): Promise<number> => {
     const parsed = getopt(args, { command: 'qrerun', options: ['force f', 'wait W ='] })
-    return askEach(
+    return sendToEachJob(
       context,
       idsOf('qrerun', parsed.operands),
       controlRequest('qrerun', flavor, 'requeue'),
@@ -124,17 +124,17 @@ export async function qmsg(): Promise<number> {
 export function qalterOf(flavor: PbsFlavor) {
   return async (context: Context, args: readonly string[]): Promise<number> => {
     const read = readArguments(flavor, args)
-    if (!read.ok) throw refused('qalter', read.refusal.faults.map(describeFault))
+    if (!read.ok) throw refused('qalter', read.refusal.faults.map(formatDirectiveError))
     const { options, operands } = read.value
     const ids = idsOf('qalter', operands)
     const change = changeOf('qalter', options, context.terminal.nowEpochMs())
     let worst = 0
     if (Object.keys(change).length > 0) {
-      worst = await askEach(context, ids, controlRequest('qalter', flavor, 'alter', { change }))
+      worst = await sendToEachJob(context, ids, controlRequest('qalter', flavor, 'alter', { change }))
     }
     if (options.hold !== undefined) {
       const verb = options.hold ? 'hold' : 'release'
-      worst = Math.max(worst, await askEach(context, ids, controlRequest('qalter', flavor, verb)))
+      worst = Math.max(worst, await sendToEachJob(context, ids, controlRequest('qalter', flavor, verb)))
     }
     return worst
   }

@@ -83,7 +83,7 @@ export function pbsState({ line, lines, number }: PbsJob, { flavour }: PbsView):
   return begun && flavour === 'pbs' && letter !== 'H' ? 'B' : letter
 }
 
-export function isOver({ line }: PbsJob): boolean {
+export function isPbsJobFinished({ line }: PbsJob): boolean {
   return letters[line.state] === 'F'
 }
 
@@ -165,7 +165,7 @@ const attributes: readonly Attribute[] = [
   {
     pbs: 'Exit_status',
     torque: 'exit_status',
-    value: (job) => (isOver(job) ? String(pbsExit(job)) : undefined),
+    value: (job) => (isPbsJobFinished(job) ? String(pbsExit(job)) : undefined),
   },
   both('array', ({ number }) => (number.endsWith('[]') ? 'True' : undefined)),
   both('Submit_arguments', ({ line }) => line.record?.command),

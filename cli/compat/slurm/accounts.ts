@@ -4,7 +4,7 @@
 import type { Context } from '../../base/command.ts'
 import { exitCodes } from '../../base/failure.ts'
 import { userName } from '../../base/user-key.ts'
-import { askAccount } from '../../jobs/account-query.ts'
+import { requestAccount } from '../../jobs/account-query.ts'
 import { badUsage, getopt, type Parsed } from '../batch/getopt.ts'
 import { federationCluster } from './clusters.ts'
 import { qos } from './fields.ts'
@@ -91,7 +91,7 @@ async function associations(
     await context.terminal.err.write(`${command}: warning: only your own accounts are listed\n`)
   }
   if (!named.includes(user)) return []
-  const { projects = [] } = await askAccount(context, '')
+  const { projects = [] } = await requestAccount(context, '')
   return projects
     .map((project) => project.toLowerCase())
     .toSorted()

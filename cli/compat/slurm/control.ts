@@ -11,7 +11,7 @@ import { printable } from '../../base/output.ts'
 import { aboutText } from '../batch/about.ts'
 import { badUsage, getopt, withVariables } from '../batch/getopt.ts'
 import { splitIds } from '../batch/job-ids.ts'
-import { askEach, signalOf, type Asks } from '../batch/job-requests.ts'
+import { sendToEachJob, signalOf, type ControlRequest } from '../batch/job-requests.ts'
 import {
   elapsedSeconds,
   endedStates,
@@ -88,7 +88,7 @@ export async function scancel(context: Context, args: readonly string[]): Promis
   ].some(parsed.has)
   if (ids.length === 0 && !filtered) throw badUsage('scancel', 'No job identification provided')
   const signal = parsed.value('signal')?.replace(/^SIG/i, '').toUpperCase()
-  const request: Asks = {
+  const request: ControlRequest = {
     ...(signal === undefined || signal === 'KILL' || signal === '9'
       ? { verb: 'cancel' }
       : { verb: 'signal', wish: { signal: signalOf('scancel', signal) } }),
@@ -99,7 +99,7 @@ export async function scancel(context: Context, args: readonly string[]): Promis
   }
   const sites = await sitesOfClusters(context, 'scancel', parsed.value('clusters'))
   // Explicit ids need no query or copy-back, so that many jobs can be cancelled quickly.
-  if (!filtered) return askEach(context, ids, request)
+  if (!filtered) return sendToEachJob(context, ids, request)
   const { lines } = await findLines(context, {
     ...(ids.length > 0 && { ids }),
     state: 'open',
@@ -121,10 +121,10 @@ export async function scancel(context: Context, args: readonly string[]): Promis
       (!parsed.has('qos') || parsed.value('qos') === qos)
     )
   })
-  return askEach(context, idsOfLines(selected, lines), request)
+  return sendToEachJob(context, idsOfLines(selected, lines), request)
 }
 
-const scontrolVerbs: Readonly<Record<string, Asks['verb']>> = {
+const scontrolVerbs: Readonly<Record<string, ControlRequest['verb']>> = {
   hold: 'hold',
   uhold: 'hold',
   release: 'release',
@@ -173,7 +173,7 @@ export async function scontrol(context: Context, args: readonly string[]): Promi
   }
   const action = Object.hasOwn(scontrolVerbs, verb) ? scontrolVerbs[verb] : undefined
   if (action) {
-    return askEach(context, splitIds([what, ...names]), {
+    return sendToEachJob(context, splitIds([what, ...names]), {
       verb: action,
       command: 'scontrol',
       unknownCode: 1,

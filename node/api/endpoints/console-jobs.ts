@@ -16,7 +16,7 @@ import {
   type Manifest,
   type ManifestFile,
 } from '../../../protocol/rules/jobs/manifest.ts'
-import { isVerb, readRequest, requestBytesMax } from '../../../protocol/rules/jobs/request.ts'
+import { isJobAction, readRequest, requestBytesMax } from '../../../protocol/rules/jobs/request.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import { readSiteDefaults, siteDefaultsFile } from '../../../protocol/scripts/site-defaults.ts'
 import type { AgainResponse, DraftResponse, TreeResponse } from '../../http/api/drafts.ts'
@@ -30,7 +30,7 @@ import { loadTree } from '../../staging/stored-tree.ts'
 import { clock } from '../../system/clock.ts'
 import { readDraft, type Draft } from '../../views/jobs/job-draft.ts'
 import { jobsNewestFirst } from '../../views/jobs/job-list.ts'
-import { alteredIn, jobAgain } from '../../views/jobs/resubmission.ts'
+import { alteredIn, resubmissionDraft } from '../../views/jobs/resubmission.ts'
 import { isOwn } from '../../views/jobs/visibility.ts'
 import { draftPrices } from '../draft-prices.ts'
 import { withPreflight } from '../preflight.ts'
@@ -131,7 +131,7 @@ export const consoleJobEndpoints = [
       const inputs = parseHash(latest.inputs)
       const kept = inputs && (await storedInputs(node, inputs))
       return ok({
-        ...jobAgain(latest, scripted.job),
+        ...resubmissionDraft(latest, scripted.job),
         ...(kept ? { inputs: kept } : inputs && { inputsGone: { sizeBytes: latest.inputs_bytes } }),
       })
     }),
@@ -146,7 +146,7 @@ export const consoleJobEndpoints = [
       const read = readRequest(params.note, { site, from: site, nowMs: clock.now() })
       if (!read.ok) return refused(requestReasons[read.refusal.reason], read.refusal.detail)
       const request = read.value
-      if (!isVerb(request.verb) || request.job !== job.id || request.key !== viewer.key) {
+      if (!isJobAction(request.verb) || request.job !== job.id || request.key !== viewer.key) {
         return refused(
           'malformed',
           `expected a control command for job ${job.id}, signed by this browser`,

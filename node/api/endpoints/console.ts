@@ -41,7 +41,7 @@ import { refused, type Reply } from '../../http/refusal.ts'
 import { stagingRefusal } from '../../loop/refusals.ts'
 import { viewOf } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
-import { choicesOf, choose } from '../../users/preferences.ts'
+import { readPreferences, setPreference } from '../../users/preferences.ts'
 import { jobKinds, jobSorts } from '../../views/jobs/cached-lists.ts'
 import { jobsInOrder, jobsPage, jobValues, logPart } from '../../views/jobs/console-views.ts'
 import type { JobFilter } from '../../views/jobs/job-filter.ts'
@@ -51,8 +51,8 @@ import { taskMap } from '../../views/jobs/task-map.ts'
 import { asSeen, maySee, seesOnlyOwn, type Reader } from '../../views/jobs/visibility.ts'
 import { marketDays, marketSitesMax, marketView } from '../../views/site/market-view.ts'
 import { drainPreview, queuePage } from '../../views/site/queue-view.ts'
-import { nextChanges, placeNow } from '../changed-jobs.ts'
-import { logPartsOf, taskMeant } from '../job-requests.ts'
+import { nextChanges, changeCursor } from '../changed-jobs.ts'
+import { logPartsOf, selectTask } from '../job-requests.ts'
 import { endpoint, ofAllJobs, ofJob, readerOf } from './endpoint.ts'
 
 const waitSecondsMax = 25
@@ -154,11 +154,11 @@ export const consoleEndpoints = [
     async (node, params): Reply<SessionResponse> => {
       const opened = await node.logins.open(params)
       if (!opened.ok) return opened
-      const session = { ...opened.value, at: placeNow(node) }
+      const session = { ...opened.value, at: changeCursor(node) }
       return ok(
         session.isAuditor
           ? session
-          : { ...session, choices: choicesOf(node.directory, session.user) },
+          : { ...session, choices: readPreferences(node.directory, session.user) },
       )
     },
   ),
@@ -174,7 +174,7 @@ export const consoleEndpoints = [
       }),
     ),
     async ({ directory }, params, { viewer }): Reply<undefined> => {
-      const done = choose(directory, viewer.user, params)
+      const done = setPreference(directory, viewer.user, params)
       return done.ok ? ok(undefined) : refused('too_large', done.refusal)
     },
   ),
@@ -373,7 +373,7 @@ export const consoleEndpoints = [
       wait: count({ min: 0, max: waitSecondsMax, otherwise: 0 }),
     }),
     ofJob(async (node, job, { stream, from, wait, ...params }, { signal }): Reply<LogPart> => {
-      const task = taskMeant(node.tables, job, params.task)
+      const task = selectTask(node.tables, job, params.task)
       if (!task.ok) return task
       const request = { job: job.id, task: task.value, stream, offset: from, waitSeconds: wait }
       return ok(await logPart(logPartsOf(node), request, signal))

@@ -42,12 +42,12 @@ import { refused, type Reply } from '../../http/refusal.ts'
 import { stagingRefusal } from '../../loop/refusals.ts'
 import { clock } from '../../system/clock.ts'
 import { batchText, resultTree, treeFile } from '../../views/jobs/batch-view.ts'
-import { paceOf } from '../../views/jobs/completion-estimate.ts'
+import { estimateCompletion } from '../../views/jobs/completion-estimate.ts'
 import { withFailures } from '../../views/jobs/failures.ts'
 import { listJobs } from '../../views/jobs/job-list.ts'
 import { resultList, resultNamed } from '../../views/jobs/job-results.ts'
 import { jobEvents, taskLog } from '../../views/jobs/job-streams.ts'
-import { jobDetail, whyAnswer } from '../../views/jobs/job-view.ts'
+import { jobDetail, whyResponse } from '../../views/jobs/job-view.ts'
 import { resultDownload, resultsTar } from '../../views/jobs/results-tar.ts'
 import { taskPage, taskPageMax } from '../../views/jobs/task-page.ts'
 import {
@@ -59,7 +59,7 @@ import {
   type Reader,
 } from '../../views/jobs/visibility.ts'
 import { cancelJob } from '../cancel-job.ts'
-import { logPartsOf, taskMeant } from '../job-requests.ts'
+import { logPartsOf, selectTask } from '../job-requests.ts'
 import { submit } from '../submission.ts'
 import { endpoint, isTrusted, ofJob, readerOf } from './endpoint.ts'
 
@@ -145,7 +145,7 @@ export const jobEndpoints = [
       const { tables, people } = node
       const detail = asSeen(tables, reader, {
         ...jobDetail(tables, job, tasks),
-        ...(!tasks && paceOf(tables, job, clock.now())),
+        ...(!tasks && estimateCompletion(tables, job, clock.now())),
       })
       if (!maySee(tables, job.id, reader, 'contents')) return ok(publicDetail(detail))
       const isOwn = maySee(tables, job.id, reader, 'control')
@@ -178,7 +178,7 @@ export const jobEndpoints = [
     { socket: 'user', browser: 'user' },
     noParams,
     ofJob(async ({ tables }, job, _, { reader }): Reply<WhyResponse> => {
-      const why = whyAnswer(tables, job)
+      const why = whyResponse(tables, job)
       return ok(maySee(tables, job.id, reader, 'contents') ? why : publicWhy(why))
     }, 'summary'),
   ),
@@ -224,7 +224,7 @@ export const jobEndpoints = [
       follow: booleanParam,
     }),
     ofJob(async (node, job, { stream, follow, ...params }, { signal }): Reply<FileStream> => {
-      const only = taskMeant(node.tables, job, params.task)
+      const only = selectTask(node.tables, job, params.task)
       if (!only.ok) return only
       const request = { job: job.id, task: only.value, stream, follow }
       return ok({ sizeBytes: undefined, bytes: taskLog(logPartsOf(node), request, signal) })

@@ -38,7 +38,7 @@ import type {
   PruneResponse,
   ReceiptResponse,
   SnapshotResponse,
-  SpokenResponse,
+  IssuedResponse,
 } from '../../http/api/ledger.ts'
 import type { FileStream } from '../../http/endpoint.ts'
 import {
@@ -62,7 +62,7 @@ import { openRows } from '../../views/site/open-items.ts'
 import { entryRow, evidenceRows, ledgerSummary } from '../../views/site/site-view.ts'
 import { creditsArg } from '../admin-log.ts'
 import { entryProof } from '../ledger/entry-proof.ts'
-import { draftedWord } from '../ledger/ledger-draft.ts'
+import { previewStatements } from '../ledger/ledger-draft.ts'
 import { digestOf, pairOf, prune, receiptOf, snapshot } from '../ledger/ledger-maintenance.ts'
 import { ledgerNotes } from '../ledger/ledger-notes.ts'
 import { holdWalk, searchEntries } from '../ledger/ledger-search.ts'
@@ -381,7 +381,7 @@ export const ledgerEndpoints = [
       log: (params) => statementArgs(params),
     },
     json(operatorShape),
-    async ({ loop, watchers }, params): Reply<SpokenResponse> => {
+    async ({ loop, watchers }, params): Reply<IssuedResponse> => {
       const response = await watchers.ask((request) =>
         loop.push({ kind: 'operatorRequested', request, asked: operatorRequest(params) }),
       )
@@ -400,7 +400,7 @@ export const ledgerEndpoints = [
     { socket: 'user', browser: 'admin' },
     json(draftShape),
     async ({ tables, self }, params): Reply<DraftedResponse> =>
-      draftedWord(
+      previewStatements(
         { tables, self },
         params.verb === 'credit'
           ? { kind: 'creditRequested', ...params }

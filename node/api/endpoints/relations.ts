@@ -4,7 +4,7 @@ import { ok } from '../../../protocol/base/outcome.ts'
 import { integer, optional, record, siteName, text } from '../../../protocol/base/shape.ts'
 import type { RelationRequest } from '../../../protocol/machine/model/relation-records.ts'
 import { userPattern } from '../../../protocol/rules/jobs/users/user-note.ts'
-import type { SpokenResponse } from '../../http/api/ledger.ts'
+import type { IssuedResponse } from '../../http/api/ledger.ts'
 import type { BlockRow, ProjectHomesResponse } from '../../http/api/relations.ts'
 import { json, noParams, query, stringParam } from '../../http/params.ts'
 import { refused, type Reply } from '../../http/refusal.ts'
@@ -36,7 +36,7 @@ export const relationEndpoints = [
       log: (params) => ['guests', 'block', guestArg(params), '--reason', params.reason],
     },
     json(record({ ...guest, reason })),
-    async (node, params): Reply<SpokenResponse> => execute(node, { verb: 'block', ...params }),
+    async (node, params): Reply<IssuedResponse> => execute(node, { verb: 'block', ...params }),
   ),
 
   endpoint(
@@ -47,7 +47,7 @@ export const relationEndpoints = [
       log: (params) => ['guests', 'unblock', guestArg(params)],
     },
     json(record(guest)),
-    async (node, params): Reply<SpokenResponse> => execute(node, { verb: 'unblock', ...params }),
+    async (node, params): Reply<IssuedResponse> => execute(node, { verb: 'unblock', ...params }),
   ),
 
   endpoint(
@@ -63,7 +63,7 @@ export const relationEndpoints = [
       ],
     },
     json(record({ site: siteName(), forgive: integer({ min: 0, max: 1 }) })),
-    async (node, { site, forgive }): Reply<SpokenResponse> =>
+    async (node, { site, forgive }): Reply<IssuedResponse> =>
       execute(node, { verb: 'retire', site, forgive: forgive === 1 }),
   ),
 
@@ -75,7 +75,7 @@ export const relationEndpoints = [
       log: ({ site }) => ['federation', 'retire', site, '--undo'],
     },
     json(record({ site: siteName() })),
-    async (node, { site }): Reply<SpokenResponse> => execute(node, { verb: 'reinstate', site }),
+    async (node, { site }): Reply<IssuedResponse> => execute(node, { verb: 'reinstate', site }),
   ),
 
   /** Without `month`, reports the current period of the project's allowance. */
@@ -100,7 +100,7 @@ function guestArg({ site, user }: { readonly site: string; readonly user?: strin
 async function execute(
   { loop, watchers }: Pick<Services, 'loop' | 'watchers'>,
   params: RelationRequest,
-): Reply<SpokenResponse> {
+): Reply<IssuedResponse> {
   const response = await watchers.ask((request) =>
     loop.push({ kind: 'operatorRequested', request, asked: params }),
   )

@@ -12,7 +12,7 @@ import type { CapacityRecord } from '../../../protocol/machine/model/tables.ts'
 import { compileRequirement } from '../../../protocol/rules/jobs/requirements.ts'
 import { formatJoinToken, secretBytes } from '../../../protocol/rules/ledger/membership.ts'
 import { ledgerHead } from '../../../protocol/rules/ledger/tables.ts'
-import { askedAttributes, offerAttributes } from '../../../protocol/rules/market/offer.ts'
+import { priceAttributes, offerAttributes } from '../../../protocol/rules/market/offer.ts'
 import { smallTask } from '../../../protocol/rules/market/prices.ts'
 import type { BidsResponse } from '../../http/api/bids.ts'
 import { bundleBytesMax, decodeBundle } from '../../http/api/chunk-bundle.ts'
@@ -40,13 +40,13 @@ import { backUp } from '../../site/backup.ts'
 import { clock } from '../../system/clock.ts'
 import { entropy } from '../../system/entropy.ts'
 import { messageOf } from '../../system/failure.ts'
-import { drainedByHand, refusedWork } from '../../views/site/admission-status.ts'
-import { bidsAnswer } from '../../views/site/bids-view.ts'
-import { guestNamed, guestsAnswer } from '../../views/site/guests-view.ts'
-import { pricesAnswer } from '../../views/site/prices-view.ts'
-import { promisesRows } from '../../views/site/reliability.ts'
+import { manualDrain, refusedWork } from '../../views/site/admission-status.ts'
+import { bidsResponse } from '../../views/site/bids-view.ts'
+import { guestNamed, guestsResponse } from '../../views/site/guests-view.ts'
+import { pricesResponse } from '../../views/site/prices-view.ts'
+import { reliabilityRows } from '../../views/site/reliability.ts'
 import { offerRow, peerRows } from '../../views/site/site-view.ts'
-import { actSorts, actsPage } from '../admin-log.ts'
+import { adminLogSorts, adminLogPage } from '../admin-log.ts'
 import { endpoint, ofAllJobs } from './endpoint.ts'
 
 /** Maximum number of site names listed in an error message. */
@@ -61,7 +61,7 @@ export const siteEndpoints = [
       const { tables, self, info, logins } = node
       const held = get(tables, 'quarantine', 'own')
       const whole = wholeNodeOf(get(tables, 'capacity', 'own'))
-      const drained = drainedByHand(tables) ?? refusedWork(tables, clock.now())
+      const drained = manualDrain(tables) ?? refusedWork(tables, clock.now())
       return ok({
         ...info(),
         spoolBytesMax: node.chunks.usage().bytesMax,
@@ -147,7 +147,7 @@ export const siteEndpoints = [
       const now = clock.now()
       return ok(
         sorted(tables, 'offers').flatMap(([, stored]) => {
-          const priced = askedAttributes(
+          const priced = priceAttributes(
             stored.offer,
             { ...smallTask, home: self.site },
             now,
@@ -167,7 +167,7 @@ export const siteEndpoints = [
     { socket: 'user', browser: 'login' },
     query({ site: stringParam }),
     async ({ tables, self }, { site = self.site }): Reply<PricesResponse> => {
-      const response = pricesAnswer(tables, self.site, site, clock.now())
+      const response = pricesResponse(tables, self.site, site, clock.now())
       if (response) return ok(response)
       if (site === self.site) {
         return refused(
@@ -191,7 +191,7 @@ export const siteEndpoints = [
     { socket: 'user', browser: 'login' },
     noParams,
     async ({ tables, self }): Reply<readonly PromisesRow[]> =>
-      ok(promisesRows({ view: viewOf(tables), self, now: clock.now() })),
+      ok(reliabilityRows({ view: viewOf(tables), self, now: clock.now() })),
   ),
 
   endpoint(
@@ -212,11 +212,11 @@ export const siteEndpoints = [
     'GET /v1/acts',
     { socket: 'admin', browser: 'admin' },
     query({
-      sort: oneOf(actSorts, 'when'),
+      sort: oneOf(adminLogSorts, 'when'),
       skip: count({ min: 0, max: Number.MAX_SAFE_INTEGER, otherwise: 0 }),
       limit: count({ min: 1, max: 1_000, otherwise: 100 }),
     }),
-    async ({ tables }, params): Reply<ActsPage> => ok(actsPage(tables, params)),
+    async ({ tables }, params): Reply<ActsPage> => ok(adminLogPage(tables, params)),
   ),
 
   /** Sends a test mail through `notify.mail`, under the daemon's account and restrictions. */
@@ -299,7 +299,7 @@ export const siteEndpoints = [
       limit: count({ min: 1, max: 1_000, otherwise: 20 }),
       home: optional('with a site name', parseSiteName),
     }),
-    async ({ tables }, params): Reply<BidsResponse> => ok(bidsAnswer(tables, params)),
+    async ({ tables }, params): Reply<BidsResponse> => ok(bidsResponse(tables, params)),
   ),
 
   /** Lists the guest jobs at this site, oldest first. */
@@ -309,7 +309,7 @@ export const siteEndpoints = [
     query({ limit: count({ min: 1, max: 10_000, otherwise: 1_000 }) }),
     ofAllJobs(
       async ({ tables, self }, { limit }): Reply<GuestsResponse> =>
-        ok(guestsAnswer(tables, self.site, limit)),
+        ok(guestsResponse(tables, self.site, limit)),
       'summary',
     ),
   ),

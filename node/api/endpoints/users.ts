@@ -17,7 +17,7 @@ import { json, noParams, note, query, stringParam } from '../../http/params.ts'
 import { refused, type Reply } from '../../http/refusal.ts'
 import { requestReasons } from '../../loop/refusals.ts'
 import { clock } from '../../system/clock.ts'
-import { constraintNotices, usualNotices } from '../../users/default-notifications.ts'
+import { setDefaultNotifications, defaultNotifications } from '../../users/default-notifications.ts'
 import { eraseUser } from '../../users/remove-user.ts'
 import { endpoint } from './endpoint.ts'
 
@@ -79,7 +79,7 @@ export const usersEndpoints = [
     noParams,
     async ({ directory, self, mailDomains }, _, { viewer }): Reply<NoticesResponse> =>
       ok({
-        ...usualNotices(directory, viewer.user),
+        ...defaultNotifications(directory, viewer.user),
         isSent: self.tellsOwners === true,
         domains: mailDomains(),
       }),
@@ -91,7 +91,7 @@ export const usersEndpoints = [
     { socket: 'none', browser: 'user' },
     json(record({ notify: constraintFields.notify, notify_to: constraintFields.notify_to })),
     async ({ directory, mailDomains }, params, { viewer }): Reply<undefined> => {
-      const done = constraintNotices(directory, viewer.user, params, mailDomains())
+      const done = setDefaultNotifications(directory, viewer.user, params, mailDomains())
       return done.ok ? ok(undefined) : refused('malformed', done.refusal)
     },
   ),

@@ -11,7 +11,7 @@ import {
   type Statement,
 } from '../../../protocol/rules/ledger/statement.ts'
 import { entryKey, openHead, type LedgerHead } from '../../../protocol/rules/ledger/tables.ts'
-import type { EntryProof, NamedKey, ProvenPlace } from '../../http/api/ledger.ts'
+import type { EntryProof, NamedKey, InclusionProof } from '../../http/api/ledger.ts'
 import { refused, type Reply } from '../../http/refusal.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import { codeOf, messageOf } from '../../system/failure.ts'
@@ -82,7 +82,7 @@ function remoteInclusion(
   tables: Tables,
   head: Pick<LedgerHead, 'federation'>,
   { site, siteIndex: index, proof }: { site: string; siteIndex: number; proof: string },
-): ProvenPlace | undefined {
+): InclusionProof | undefined {
   const epoch = Number(/\/e([1-9]\d*)$/m.exec(proof)?.[1])
   const log = logOf(tables, head, { site: site as SiteName, epoch })
   return log && { site, index, proof, log }

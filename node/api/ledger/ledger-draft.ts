@@ -20,7 +20,7 @@ type DraftRequest =
   | Pick<EventOf<'operatorRequested'>, 'kind' | 'asked'>
   | Pick<EventOf<'creditRequested'>, 'kind' | 'site' | 'limit'>
 
-export function draftedWord(
+export function previewStatements(
   { tables, self }: { readonly tables: Tables; readonly self: Self },
   request: DraftRequest,
   at: number,

@@ -7,7 +7,7 @@ import { append, emptyFrontier, inclusionProof, root } from '../../../protocol/b
 import { ok, type Outcome } from '../../../protocol/base/outcome.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import type { Answer } from '../../../protocol/machine/model/effects.ts'
-import { dayKey, digestKey, type KeptReceipt } from '../../../protocol/machine/model/log-records.ts'
+import { dayKey, digestKey, type StoredReceipt } from '../../../protocol/machine/model/log-records.ts'
 import { logOrigin, parseStatement } from '../../../protocol/rules/ledger/statement.ts'
 import { entryKey, numberKey, openHead, pairKey } from '../../../protocol/rules/ledger/tables.ts'
 import type {
@@ -45,7 +45,7 @@ export async function receiptOf(
     return refused('not_found', `entry ${entry} is not a statement to another site`)
   }
   const { statement, sid } = parsed.value
-  const stored = receipt ?? ((await store.get('receipts', sid)) as KeptReceipt | undefined)
+  const stored = receipt ?? ((await store.get('receipts', sid)) as StoredReceipt | undefined)
   if (!stored) {
     const isOurs = statement.from === self.site && statement.to !== '*'
     const isPending = [...(tables.get('receiptsWanted')?.values() ?? [])].some(
@@ -77,12 +77,12 @@ export async function receiptOf(
 async function entryNamed(
   store: Pick<Store, 'get'>,
   entry: string,
-): Promise<{ readonly note: string; readonly receipt?: KeptReceipt } | undefined> {
+): Promise<{ readonly note: string; readonly receipt?: StoredReceipt } | undefined> {
   if (!parseHash(entry)) {
     const note = await store.get('ledgerEntries', entryKey(Number(entry)))
     return typeof note === 'string' ? { note } : undefined
   }
-  const receipt = (await store.get('receipts', entry)) as KeptReceipt | undefined
+  const receipt = (await store.get('receipts', entry)) as StoredReceipt | undefined
   const site = await ownSite(store)
   if (!receipt || site === undefined) return undefined
   const { peer, e, n } = receipt

@@ -5,15 +5,15 @@ import { useEffect, useState } from 'preact/hooks'
 import type { SessionResponse } from '../../http/api/console.ts'
 import { Jobs } from './jobs/jobs-page.tsx'
 import { Command } from './shared/components.tsx'
-import { clockText, plain, wordExactly } from './shared/format.ts'
+import { clockText, plain, setExactValues } from './shared/format.ts'
 import type { Shown } from './shared/html.ts'
 import { Keys } from './shared/keys.tsx'
 import { later } from './shared/lazy-page.tsx'
-import { useLoss, watchChanges } from './shared/live.ts'
+import { useDisconnectedSince, watchChanges } from './shared/live.ts'
 import { Menu } from './shared/menu.tsx'
-import { isExact, showColors } from './shared/preferences.ts'
-import { usePlace, type PageProps, type Place } from './shared/route.ts'
-import { doorNow, logIn, Refused, takeCode } from './shared/session.ts'
+import { isExact, applyTheme } from './shared/preferences.ts'
+import { useRoute, type PageProps, type PageRoute } from './shared/route.ts'
+import { currentSiteInfo, logIn, Refused, takeCode } from './shared/session.ts'
 
 const JobView = later('JobView', () => import('./jobs/job-page.tsx'))
 const Verify = later('Verify', () => import('./accounting/verify-page.tsx'))
@@ -26,12 +26,12 @@ type Who = SessionResponse | Refused | undefined
 
 function Console({ opening }: { opening: Promise<SessionResponse> }): Shown {
   const [who, setWho] = useState<Who>()
-  const place = usePlace()
+  const place = useRoute()
   useEffect(() => {
     opening
       .then((session) => {
         setWho(session)
-        showColors()
+        applyTheme()
         addEventListener('storage', watchNotifications)
         watchNotifications()
         return watchChanges(session)
@@ -66,14 +66,14 @@ function Console({ opening }: { opening: Promise<SessionResponse> }): Shown {
 function watchNotifications(): void {
   if (!Object.keys(localStorage).some((name) => name.startsWith('gridnode tell '))) return
   import('./jobs/ended-jobs.ts').then(
-    ({ tellEnds }) => tellEnds(),
+    ({ notifyEndedJobs }) => notifyEndedJobs(),
     () => {},
   )
 }
 
 /** Shows the login command, which also opens the requested page. */
-function LoggedOut({ why, place: { words } }: { why: Refused; place: Place }): Shown {
-  const siteInfo = doorNow()
+function LoggedOut({ why, place: { words } }: { why: Refused; place: PageRoute }): Shown {
+  const siteInfo = currentSiteInfo()
   const path = words.join('/')
   // The path comes from the URL and is untrusted.
   const to = /^[\w/.-]{0,200}$/.test(path) ? path : ''
@@ -200,13 +200,13 @@ function isFor({ for: role }: PageEntry, { isAdmin, isAuditor }: SessionResponse
   return role === 'all' || isAdmin || role === (isAuditor ? 'auditor' : 'user')
 }
 
-function Frame({ place, who }: { place: Place; who: SessionResponse }): Shown {
+function Frame({ place, who }: { place: PageRoute; who: SessionResponse }): Shown {
   const [name = who.isAdmin ? 'site' : who.isAuditor ? 'accounts' : 'jobs', job] = place.words
-  const siteInfo = doorNow()
-  const lostSince = useLoss()
+  const siteInfo = currentSiteInfo()
+  const lostSince = useDisconnectedSince()
   const [isSearching, setSearching] = useState(false)
   const [, redraw] = useState({})
-  wordExactly(isExact())
+  setExactValues(isExact())
   // Prefers the page's own search field, if it has one.
   const search = (): void => {
     const own = document.getElementById('search')
@@ -265,7 +265,7 @@ function Frame({ place, who }: { place: Place; who: SessionResponse }): Shown {
   )
 }
 
-function pageOf(name: string, place: Place, who: SessionResponse): Shown {
+function pageOf(name: string, place: PageRoute, who: SessionResponse): Shown {
   const page = Object.hasOwn(pages, name) ? pages[name] : undefined
   if (page && isFor(page, who)) return <page.show place={place} who={who} />
   return (
@@ -289,7 +289,7 @@ addEventListener('hashchange', () => {
   if (location.hash.startsWith('#in=')) location.reload()
 })
 document.querySelector('noscript')?.remove()
-showColors()
+applyTheme()
 // Logs in while the first frame renders. `Console` reports any error.
 const opening = logIn(takeCode())
 opening.catch(() => {})

@@ -190,7 +190,7 @@ export const shellChoice = `gn_shell=/bin/sh
  *
  * @param around shell lines that the srun wrapper runs before and after it restores those variables
  */
-export function wrapperWords(around: { readonly before: string; readonly after: string }): string {
+export function wrapperSetup(around: { readonly before: string; readonly after: string }): string {
   const wraps = schedulers.map(
     ({ job, variables, launchers }) => `if [ -n "$${job}" ]; then
 ${Object.entries(launchers)
@@ -239,7 +239,7 @@ const identity =
  * Without Slurm, Open MPI starts its daemons through a library or ssh, so it is configured to start
  * them as steps.
  */
-export const stepWords = `if [ -n "$gn_wrapped" ] || [ "$gn_real" != "$PWD" ]; then
+export const stepSetup = `if [ -n "$gn_wrapped" ] || [ "$gn_real" != "$PWD" ]; then
   {
     gn_header
     printf 'export GRIDNODE_HOST_PATH=%s\\ngn_identity() {\\n' "$(gn_quote "$gn_host_path")"

@@ -6,7 +6,7 @@
 
 import { execCommand } from './step.ts'
 
-export interface LauncherWords {
+export interface LauncherSpec {
   readonly name: string
   /** Name of the software that the host lacks, for error messages. */
   readonly missing: string
@@ -30,7 +30,7 @@ const ownNames =
   'here hosts slots word number sets cores'
 
 /** Returns the program without its first line. */
-export function launcherProgram({ name, missing, numbers, read }: LauncherWords): string {
+export function launcherProgram({ name, missing, numbers, read }: LauncherSpec): string {
   return `# Emulates ${name} on a host without it: starts a command once per task of the job,
 # on this node. Uses mpiexec if available, so that MPI processes find each other.
 gn_restore=

@@ -7,7 +7,7 @@ import type { Ranges } from '../../../protocol/base/ranges.ts'
 import { decodeVariables, type JobVariables } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { Dialect, JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { aprunProgram } from './aprun.ts'
-import { shellChoice, stepWords, wrapperWords } from './host-launchers.ts'
+import { shellChoice, stepSetup, wrapperSetup } from './host-launchers.ts'
 import { jsrunProgram } from './jsrun.ts'
 import { ownJobCommands } from './own-job.ts'
 import { tasksPerNode } from './processes.ts'
@@ -44,7 +44,7 @@ export function dialectPreface(facts: TaskFacts): string | undefined {
       nodesSetup,
       ownJobCommands(facts),
       ...launchers,
-      stepWords,
+      stepSetup,
       runScript,
     ].join('\n')
   }
@@ -70,7 +70,7 @@ export function dialectPreface(facts: TaskFacts): string | undefined {
     unsetHostVariables(dialect, given),
     slotsSetup(facts.document),
     ...lines,
-    stepWords,
+    stepSetup,
     ...(dialect === 'slurm' ? [] : [slurmNodesSetup()]),
     ...setuidWarning(facts.document),
     ...signalSetup(dialect, facts.document),
@@ -210,7 +210,7 @@ function launcherSetup(
   const [name, program] = (dialect && emulations[dialect]) ?? []
   return [
     shellChoice,
-    wrapperWords({ before, after }),
+    wrapperSetup({ before, after }),
     ...(name === undefined
       ? []
       : [

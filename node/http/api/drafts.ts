@@ -1,7 +1,7 @@
 // Response types of the local API for job drafts in the web console.
 
 import type { Dialect } from '../../../protocol/rules/jobs/job.ts'
-import type { AskLine } from '../../../protocol/scripts/options/prompts.ts'
+import type { PromptLine } from '../../../protocol/scripts/options/prompts.ts'
 
 /** Canonical JSON (protocol/base/encoding.ts). */
 export type Value = string | number | readonly Value[] | { readonly [key: string]: Value }
@@ -39,7 +39,7 @@ export interface DraftResponse {
   /** Input files that the script declares. */
   readonly inputs: readonly { readonly path: string; readonly name?: string }[]
   /** Values that the script prompts the submitter for. */
-  readonly asks?: readonly AskLine[]
+  readonly asks?: readonly PromptLine[]
   /** Absent if the draft cannot be submitted as it is. */
   readonly job?: DraftJob
   /** Absent whenever `job` is. */

@@ -69,7 +69,7 @@ export interface OpenRow {
   readonly todo: readonly string[]
 }
 
-/** The result of an operator's request to issue statements. */ export interface SpokenResponse {
+/** The result of an operator's request to issue statements. */ export interface IssuedResponse {
   /** The new statements. Empty if they had already been issued. */
   readonly sids: readonly string[]
   readonly detail: string
@@ -109,7 +109,7 @@ export interface NamedKey {
 }
 
 /** A position in a site's log with its inclusion proof (C2SP tlog-proof). */
-export interface ProvenPlace {
+export interface InclusionProof {
   readonly site: string
   readonly index: number
   readonly proof: string
@@ -120,9 +120,9 @@ export interface ProvenPlace {
 export interface EntryProof {
   readonly note: string
   readonly signer: NamedKey
-  readonly here: ProvenPlace
+  readonly here: InclusionProof
   /** Inclusion in the recipient's log. Only for statements of this site with a stored receipt. */
-  readonly there?: ProvenPlace
+  readonly there?: InclusionProof
 }
 
 export interface DigestResponse {

@@ -14,20 +14,20 @@ import {
 import { dirname } from 'node:path'
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import { codeOf } from '../../system/failure.ts'
-import type { ControlRefusal, ControlVerb, LocalAccount } from '../driver.ts'
+import type { ControlRefusal, ControlAction, LocalAccount } from '../driver.ts'
 import type { BatchPhase, BatchRow, BatchShell, SchedulerDialect } from './dialect.ts'
 import { requireSuccess } from './shell.ts'
 
-export interface JobNote {
+export interface ControlFile {
   /** File name extension, appended to the base path of the task's records. */
   readonly ending: 'signal' | 'again' | 'last' | 'sh'
   readonly text: string
 }
 
 /** Returns the reason why the scheduler cannot perform the action, or undefined if it can. */
-export function controlCan(
+export function checkControl(
   { abilities, title }: SchedulerDialect,
-  action: ControlVerb,
+  action: ControlAction,
 ): ControlRefusal | undefined {
   if (action.kind === 'signal' && !/^[A-Z][A-Z0-9+-]{1,15}$/.test(action.name)) {
     const words = `invalid signal ${JSON.stringify(action.name)}: expected a name such as USR1`
@@ -47,7 +47,7 @@ export function controlCan(
   return { reason: 'unable', words: `${title} cannot ${action.kind} gridnode jobs` }
 }
 
-const applicablePhases: Readonly<Record<ControlVerb['kind'], readonly BatchPhase[]>> = {
+const applicablePhases: Readonly<Record<ControlAction['kind'], readonly BatchPhase[]>> = {
   hold: ['queued'],
   release: ['held'],
   suspend: ['running'],
@@ -56,7 +56,7 @@ const applicablePhases: Readonly<Record<ControlVerb['kind'], readonly BatchPhase
   requeue: ['running', 'suspended'],
 }
 
-const satisfiedPhases: Readonly<Record<ControlVerb['kind'], readonly BatchPhase[]>> = {
+const satisfiedPhases: Readonly<Record<ControlAction['kind'], readonly BatchPhase[]>> = {
   hold: ['held'],
   release: ['queued', 'running', 'suspended'],
   suspend: ['suspended'],
@@ -65,7 +65,7 @@ const satisfiedPhases: Readonly<Record<ControlVerb['kind'], readonly BatchPhase[
   requeue: ['queued', 'held'],
 }
 
-export function isSuited(action: ControlVerb, phase: BatchPhase): boolean {
+export function appliesToPhase(action: ControlAction, phase: BatchPhase): boolean {
   return applicablePhases[action.kind].includes(phase)
 }
 
@@ -73,8 +73,8 @@ export function isSuited(action: ControlVerb, phase: BatchPhase): boolean {
  * Returns the positions of the tasks that the action applies to. Skips tasks that are already in
  * the requested state or no longer exist, so the result may be empty.
  */
-export function suiting(
-  action: ControlVerb,
+export function applicablePositions(
+  action: ControlAction,
   tasks: readonly { readonly position: number }[],
   rowsByPosition: ReadonlyMap<number, BatchRow>,
 ): Outcome<readonly number[], ControlRefusal> {
@@ -102,7 +102,7 @@ export function suiting(
 }
 
 /** Returns the control file that must exist before the scheduler performs the action. */
-export function noteFor(action: ControlVerb): JobNote | undefined {
+export function controlFileFor(action: ControlAction): ControlFile | undefined {
   if (action.kind === 'signal') return { ending: 'signal', text: `${action.name}\n` }
   if (action.kind === 'requeue') return { ending: 'again', text: '' }
   return undefined
@@ -112,10 +112,10 @@ export function noteFor(action: ControlVerb): JobNote | undefined {
  * Writes a control file next to each task's records. In a directory of another account, the file is
  * written as that account, because a symbolic link there could point anywhere.
  */
-export async function leaveNote(
+export async function writeControlFiles(
   shell: BatchShell,
   bases: readonly string[],
-  { ending, text }: JobNote,
+  { ending, text }: ControlFile,
   account: LocalAccount | undefined,
   signal: AbortSignal,
 ): Promise<void> {
@@ -155,10 +155,10 @@ function writeControlFile(path: string, text: string, appends: boolean): void {
   }
 }
 
-export async function takeNoteBack(
+export async function removeControlFiles(
   shell: BatchShell,
   bases: readonly string[],
-  { ending }: JobNote,
+  { ending }: ControlFile,
   account: LocalAccount | undefined,
   signal: AbortSignal,
 ): Promise<void> {

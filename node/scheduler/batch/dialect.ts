@@ -11,7 +11,7 @@ import type {
   Abilities,
   Capacity,
   ControlRefusal,
-  ControlVerb,
+  ControlAction,
   DriverKind,
   LocalAccount,
   Resources,
@@ -133,7 +133,7 @@ export interface KnownJob {
   readonly tasks: number
 }
 
-export interface QueryAsk {
+export interface QueryParams {
   /** Users that own the driver's jobs, including the daemon's user. Never empty. */
   readonly users: readonly string[]
   /** All jobs not known to have finished, for schedulers that are queried by job ID. */
@@ -210,7 +210,7 @@ export interface SchedulerDialect {
   refuse?(submission: Submission, capacity: Capacity): SubmitRefusal | undefined
 
   /** Builds the single query for all jobs. */
-  query(params: QueryAsk): BatchCommand
+  query(params: QueryParams): BatchCommand
   /** Parses the rows of jobs that have a gridnode tag, and ignores all others. */
   readRows(result: RunResult): readonly BatchRow[]
   /**
@@ -258,7 +258,7 @@ export interface SchedulerDialect {
    * Builds the commands for an action that `abilities` declares. The engine has already validated
    * the state of the tasks.
    */
-  control(action: ControlVerb, target: Target): readonly BatchCommand[]
+  control(action: ControlAction, target: Target): readonly BatchCommand[]
   /**
    * Returns the argument prefix that starts a command in the allocation of a running task, with a
    * terminal if `script` is installed. Absent if the scheduler has no such command.
@@ -274,7 +274,7 @@ export interface SchedulerDialect {
     signal: AbortSignal,
   ): Promise<readonly string[]>
   /** Returns undefined if the action succeeded or was already in effect. */
-  readControlled(action: ControlVerb, result: RunResult): ControlRefusal | undefined
+  readControlled(action: ControlAction, result: RunResult): ControlRefusal | undefined
   /**
    * Builds commands that clear conditions which, according to the rows, block the driver's tasks.
    * The engine ignores their failures and retries after the next query.

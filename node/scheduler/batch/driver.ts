@@ -15,36 +15,36 @@ import {
   type Abilities,
   type Capacity,
   type ControlRefusal,
-  type ControlVerb,
+  type ControlAction,
   type Driver,
   type DriverKind,
-  type Entered,
+  type TaskEntry,
   type NamedQueue,
   type Observation,
   type Submission,
   type SubmitRefusal,
 } from '../driver.ts'
-import { seenAtFault } from '../processes/sandbox.ts'
+import { checkSeenAt } from '../processes/sandbox.ts'
 import { openStarter } from '../processes/starter.ts'
 import { readStart } from '../processes/task-records.ts'
-import { faultOf, trancheStore } from '../tranche-store.ts'
-import { controlCan, isSuited, leaveNote, noteFor, suiting, takeNoteBack } from './control.ts'
+import { checkSubmission, trancheStore } from '../tranche-store.ts'
+import { checkControl, appliesToPhase, writeControlFiles, controlFileFor, applicablePositions, removeControlFiles } from './control.ts'
 import type { BatchShell, JobScript, SchedulerDialect, Target } from './dialect.ts'
 import { enterBatchTask } from './enter.ts'
-import { beginNoFurther, followJobs, lockTasks, rowsOfTasks } from './job-of-task.ts'
+import { preventFurtherTasks, followJobs, lockTasks, rowsOfTasks } from './job-of-task.ts'
 import { batchScript } from './job-script.ts'
-import { fittingQueues, modelHere, queuesOf } from './limits.ts'
+import { eligibleQueues, schedulerGpuModel, queuesOf } from './limits.ts'
 import { accountingPauseMsMin, poll } from './poll.ts'
-import { sharingAnswers, watchRecords } from './query-batching.ts'
-import { placeRows } from './rows.ts'
+import { memoizingShell, watchRecords } from './query-batching.ts'
+import { indexRows } from './rows.ts'
 import { batchShell, type ShellConfig } from './shell.ts'
-import { handIn } from './submit.ts'
-import { batchTasks, haveBegun, isAlive, type BatchTask } from './task-state.ts'
+import { submitJob } from './submit.ts'
+import { batchTasks, awaitScriptsStarted, isAlive, type BatchTask } from './task-state.ts'
 import {
-  askRows,
-  endJobs,
-  remember,
-  restored,
+  queryRows,
+  cancelJobs,
+  persistTranche,
+  restoreTranche,
   targetOf,
   usersOf,
   type Note,
@@ -124,7 +124,7 @@ export class BatchDriver implements Driver {
     }
     for (const stored of store.load()) {
       session.sequence = Math.max(session.sequence, stored.sequence)
-      session.tranches.set(stored.submission.tag, restored(stored))
+      session.tranches.set(stored.submission.tag, restoreTranche(stored))
     }
     mkdirSync(this.#hintDirectory, { recursive: true })
     try {
@@ -146,7 +146,7 @@ export class BatchDriver implements Driver {
 
   async capacity(signal: AbortSignal): Promise<Capacity> {
     const session = this.#ready(signal)
-    const shell = sharingAnswers(this.#shell)
+    const shell = memoizingShell(this.#shell)
     const seen = await this.#dialect.capacity(shell, signal)
     const named: NamedQueue[] = []
     for (const { name, dialect } of this.#named) {
@@ -180,11 +180,11 @@ export class BatchDriver implements Driver {
     const users = usersOf(this.#scheduler, session)
     const found = this.#dialect.find
       ? await this.#dialect.find(this.#shell, { tag, users }, signal)
-      : (await askRows(this.#scheduler, session, signal, tag))
+      : (await queryRows(this.#scheduler, session, signal, tag))
           .map((row) => row.jobId)
           .toSorted(byNumber)
     const jobId = found[0] ?? claimedBy(tranche)
-    if (tranche && jobId !== undefined) remember(session, tranche, jobId)
+    if (tranche && jobId !== undefined) persistTranche(session, tranche, jobId)
     return jobId
   }
 
@@ -205,10 +205,10 @@ export class BatchDriver implements Driver {
     const requested = unfinishedTasks(tranche, taskIndexes)
     if (requested.length === 0) return
     for (const task of requested) task.cancelled = true
-    remember(session, tranche, jobId)
+    persistTranche(session, tranche, jobId)
     // Cancel only active jobs whose name still matches, because schedulers reuse job IDs.
-    const rows = await askRows(this.#scheduler, session, signal, tag)
-    const rowsByPosition = placeRows(rows, jobId, tranche.tasks.length)
+    const rows = await queryRows(this.#scheduler, session, signal, tag)
+    const rowsByPosition = indexRows(rows, jobId, tranche.tasks.length)
     const alive = [...rowsByPosition]
       .filter(([, { phase }]) => isAlive(phase))
       .map(([position]) => position)
@@ -217,7 +217,7 @@ export class BatchDriver implements Driver {
     const positions = jobs.filter((position) => alive.includes(position))
     if (positions.length === 0) return
     const selected = positions.length === alive.length ? 'all' : positions
-    await endJobs(this.#scheduler, { tranche, jobId, positions: selected }, signal)
+    await cancelJobs(this.#scheduler, { tranche, jobId, positions: selected }, signal)
     this.#hint(session)
   }
 
@@ -234,7 +234,7 @@ export class BatchDriver implements Driver {
     const shell = this.#shell
     const locked = await lockTasks(shell, { tasks: requested, state: 'cancelled', account }, signal)
     const others = requested.filter((task) => !locked.includes(task))
-    const running = await beginNoFurther(shell, { all, tasks: others, account }, signal)
+    const running = await preventFurtherTasks(shell, { all, tasks: others, account }, signal)
     return [
       ...locked.map(({ position }) => position),
       ...running.map(({ jobPosition }) => jobPosition),
@@ -245,7 +245,7 @@ export class BatchDriver implements Driver {
     tag: string,
     taskIndex: number,
     signal: AbortSignal,
-  ): Promise<Outcome<Entered, ControlRefusal>> {
+  ): Promise<Outcome<TaskEntry, ControlRefusal>> {
     const tranche = this.#ready(signal).tranches.get(tag)
     const jobId = tranche && (await this.find(tag, signal))
     const task = tranche?.tasks.find((one) => one.taskIndex === taskIndex)
@@ -260,47 +260,47 @@ export class BatchDriver implements Driver {
   async control(
     tag: string,
     taskIndexes: readonly number[] | 'all',
-    action: ControlVerb,
+    action: ControlAction,
     signal: AbortSignal,
   ): Promise<Outcome<undefined, ControlRefusal>> {
     const session = this.#ready(signal)
-    const refusal = controlCan(this.#dialect, action)
+    const refusal = checkControl(this.#dialect, action)
     if (refusal) return refuse(refusal)
     const tranche = session.tranches.get(tag)
     const jobId = tranche && (await this.find(tag, signal))
     if (!tranche || jobId === undefined) return ok(undefined)
     const requested = unfinishedTasks(tranche, taskIndexes)
     if (requested.length === 0) return ok(undefined)
-    const rows = await askRows(this.#scheduler, session, signal, tag)
-    const rowsByPosition = placeRows(rows, jobId, tranche.tasks.length)
+    const rows = await queryRows(this.#scheduler, session, signal, tag)
+    const rowsByPosition = indexRows(rows, jobId, tranche.tasks.length)
     const { account } = tranche.submission
     const shared = tranche.worklifeSeconds > 0
     if (shared) followJobs(tranche.tasks, rowsByPosition)
-    const applicable = suiting(action, requested, rowsOfTasks(tranche.tasks, rowsByPosition))
+    const applicable = applicablePositions(action, requested, rowsOfTasks(tranche.tasks, rowsByPosition))
     if (!applicable.ok) return applicable
     let tasks: readonly BatchTask[] = tranche.tasks.filter(({ position }) =>
       applicable.value.includes(position),
     )
-    if (action.kind !== 'hold' && action.kind !== 'release') await haveBegun(tasks, signal)
+    if (action.kind !== 'hold' && action.kind !== 'release') await awaitScriptsStarted(tasks, signal)
     if (shared) tasks = await this.#prepareControl(tranche, tasks, action, signal)
     if (tasks.length === 0) return ok(undefined)
     const positions = tasks.map(({ jobPosition }) => jobPosition)
     const bases = tasks.map(({ base }) => base)
-    const file = noteFor(action)
-    if (file) await leaveNote(this.#shell, bases, file, account, signal)
+    const file = controlFileFor(action)
+    if (file) await writeControlFiles(this.#shell, bases, file, account, signal)
     const all = [...rowsByPosition].every(
       ([position, { phase }]) => !isAlive(phase) || positions.includes(position),
     )
     const target = targetOf(tranche, jobId, all ? 'all' : positions)
     const allSuited = [...rowsByPosition].every(
-      ([position, { phase }]) => !isSuited(action, phase) || positions.includes(position),
+      ([position, { phase }]) => !appliesToPhase(action, phase) || positions.includes(position),
     )
     const selected: Target = allSuited ? { ...target, allSuited } : target
     for (const command of this.#dialect.control(action, selected)) {
       const result = await this.#shell.run({ ...command, account }, signal)
       const rejection = this.#dialect.readControlled(action, result)
       if (!rejection) continue
-      if (file) await takeNoteBack(this.#shell, bases, file, account, signal)
+      if (file) await removeControlFiles(this.#shell, bases, file, account, signal)
       return refuse(rejection)
     }
     this.#hint(session)
@@ -314,13 +314,13 @@ export class BatchDriver implements Driver {
   async #prepareControl(
     { submission: { account }, tasks: all }: Tranche,
     tasks: readonly BatchTask[],
-    { kind }: ControlVerb,
+    { kind }: ControlAction,
     signal: AbortSignal,
   ): Promise<readonly BatchTask[]> {
     const shell = this.#shell
     if (kind === 'hold') return await lockTasks(shell, { tasks, state: 'held', account }, signal)
     if (kind === 'release') return tasks
-    return await beginNoFurther(shell, { all, tasks, account }, signal)
+    return await preventFurtherTasks(shell, { all, tasks, account }, signal)
   }
 
   async forget(tag: string): Promise<void> {
@@ -355,7 +355,7 @@ export class BatchDriver implements Driver {
     signal: AbortSignal,
   ): Promise<Outcome<{ readonly localId: string }, SubmitRefusal>> {
     const { tag } = submission
-    const problem = faultOf(submission) ?? this.#checkView(submission)
+    const problem = checkSubmission(submission) ?? this.#checkView(submission)
     if (problem) return refuse({ reason: 'refused', words: problem })
     const known = session.tranches.get(tag)
     if (known) {
@@ -372,15 +372,15 @@ export class BatchDriver implements Driver {
       worklifeSeconds: this.#worklifeOf(session, submission),
       hasIdleJobs: false,
     }
-    remember(session, tranche, undefined)
+    persistTranche(session, tranche, undefined)
     session.tranches.set(tag, tranche)
     const script = await this.#script(tranche, signal)
     const capacity = capacityFor(submission, session.capacity)
-    const queues = capacity && fittingQueues(submission, capacity, this.#dialect.queue)
+    const queues = capacity && eligibleQueues(submission, capacity, this.#dialect.queue)
     const { account, resources } = submission
     const walltimeSeconds = resources.walltimeSeconds + tranche.worklifeSeconds
     const { gpuModel, ...others } = resources
-    const model = modelHere(gpuModel, capacity?.gpuModels)
+    const model = schedulerGpuModel(gpuModel, capacity?.gpuModels)
     const request: Submission = {
       ...submission,
       resources: { ...others, walltimeSeconds, ...(model !== undefined && { gpuModel: model }) },
@@ -388,7 +388,7 @@ export class BatchDriver implements Driver {
     }
     const environment = this.#dialect.submitEnvironment
     const command = { environment, ...this.#dialect.submit(request, script), account }
-    const outcome = await handIn(
+    const outcome = await submitJob(
       this.#scheduler,
       {
         command,
@@ -401,7 +401,7 @@ export class BatchDriver implements Driver {
       await this.forget(tag)
       return outcome
     }
-    remember(session, tranche, outcome.value.jobId)
+    persistTranche(session, tranche, outcome.value.jobId)
     this.#hint(session)
     return ok({ localId: outcome.value.jobId })
   }
@@ -411,7 +411,7 @@ export class BatchDriver implements Driver {
     const { tasks, resources } = submission
     const capacity = capacityFor(submission, session.capacity)
     if (tasks.length === 1 || (resources.chunks ?? []).length > 0) return 0
-    const fitting = capacity && fittingQueues(submission, capacity, this.#dialect.queue)
+    const fitting = capacity && eligibleQueues(submission, capacity, this.#dialect.queue)
     const queues =
       fitting ?? (capacity && queuesOf(submission, capacity, this.#dialect.queue)) ?? []
     const limits = queues.map((queue) => queue.walltimeSecondsMax)
@@ -434,7 +434,7 @@ export class BatchDriver implements Driver {
     const path = `${base}.sh`
     if (this.#dialect.scriptFile) {
       const file = { ending: 'sh', text } as const
-      await leaveNote(this.#shell, [base], file, submission.account, signal)
+      await writeControlFiles(this.#shell, [base], file, submission.account, signal)
     }
     return { text, path }
   }
@@ -442,7 +442,7 @@ export class BatchDriver implements Driver {
   #checkView({ seenAt }: Submission): string | undefined {
     if (seenAt === undefined) return undefined
     return this.abilities.seenAt
-      ? seenAtFault(seenAt)
+      ? checkSeenAt(seenAt)
       : 'cannot mount the task directory at the submission path: scheduler.bubblewrap is not set'
   }
 

@@ -3,7 +3,7 @@
 // the task finishes.
 
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
-import type { ControlRefusal, Entered, Submission } from '../driver.ts'
+import type { ControlRefusal, TaskEntry, Submission } from '../driver.ts'
 import { accountArguments } from '../processes/switch-account.ts'
 import { renamedVariables } from '../processes/task-variables.ts'
 import { taskEnvironment } from '../tranche-store.ts'
@@ -11,7 +11,7 @@ import type { BatchShell, SchedulerDialect } from './dialect.ts'
 import { requireSuccess } from './shell.ts'
 import type { BatchTask } from './task-state.ts'
 import { viewArguments } from './view.ts'
-import { visitArguments } from './visit.ts'
+import { execArguments } from './visit.ts'
 
 export async function enterBatchTask(
   { dialect, shell }: { readonly dialect: SchedulerDialect; readonly shell: BatchShell },
@@ -25,13 +25,13 @@ export async function enterBatchTask(
     readonly jobId: string
   },
   signal: AbortSignal,
-): Promise<Outcome<Entered, ControlRefusal>> {
+): Promise<Outcome<TaskEntry, ControlRefusal>> {
   if (task.status.kind !== 'running') {
     return refuse({ reason: 'state', words: 'the task is not running' })
   }
   const view = viewArguments(submission.seenAt)
   if (!dialect.enter) {
-    const prefix = [...visitArguments(task.base, submission.account), ...view]
+    const prefix = [...execArguments(task.base, submission.account), ...view]
     return ok({ prefix, environment: shell.environment, cwd: '/' })
   }
   const { directory } = submission.tasks[task.position]!

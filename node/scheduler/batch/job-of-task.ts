@@ -11,7 +11,7 @@ import { dirname } from 'node:path'
 import { codeOf } from '../../system/failure.ts'
 import type { LocalAccount } from '../driver.ts'
 import { readEnd, readRecord, readStart } from '../processes/task-records.ts'
-import { leaveNote } from './control.ts'
+import { writeControlFiles } from './control.ts'
 import type { BatchRow, BatchShell } from './dialect.ts'
 import { requireSuccess } from './shell.ts'
 import { endByRecord, isAlive, type BatchTask } from './task-state.ts'
@@ -92,7 +92,7 @@ export function idleJobs(
  * Instructs the jobs of these tasks not to start further tasks, so that a command on the job
  * affects only the current task. Returns the tasks that are still running.
  */
-export async function beginNoFurther(
+export async function preventFurtherTasks(
   shell: BatchShell,
   {
     all,
@@ -111,7 +111,7 @@ export async function beginNoFurther(
     if (start.kind === 'claimed' && all[start.jobPosition]) task.jobPosition = start.jobPosition
   }
   const bases = [...new Set(tasks.map(({ jobPosition }) => all[jobPosition]!.base))]
-  await leaveNote(shell, bases, { ending: 'last', text: '' }, account, signal)
+  await writeControlFiles(shell, bases, { ending: 'last', text: '' }, account, signal)
   // A job writes its task's end record before it checks for the control file.
   return tasks.filter(({ base }) => !readEnd(base))
 }

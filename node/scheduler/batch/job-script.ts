@@ -9,7 +9,7 @@ import type { Submission } from '../driver.ts'
 import { quote } from '../processes/quote.ts'
 import { taskEnvironment } from '../tranche-store.ts'
 import { viewArguments } from './view.ts'
-import { dozing, openDoor } from './visit.ts'
+import { waitForWakeup, acceptExecRequest } from './visit.ts'
 
 // Task records are named <directory>/.gridnode/<tag>, with these extensions:
 //   .start   `start JOB POSITION`, where POSITION is that of the job that runs the task
@@ -416,7 +416,7 @@ trap halt TERM INT
 trap pass USR1
 trap 'interrupted=1' HUP QUIT USR2 ALRM XCPU`
 
-/** Background loop that polls for control files and for `exec` requests. */ const pollLoop = `${dozing}
+/** Background loop that polls for control files and for `exec` requests. */ const pollLoop = `${waitForWakeup}
 (
   trap - TERM INT USR1 HUP QUIT USR2 ALRM XCPU
   visited= pause=1 rung=$placed
@@ -426,7 +426,7 @@ trap 'interrupted=1' HUP QUIT USR2 ALRM XCPU`
     read -r running child <"$job_base.now" && place "$running" || continue
     [ "$running" = "$rung" ] || { rung=$running; ln "$job_base.bell" "$base.bell"; }
     [ ! -f "$base.signal" ] && [ ! -f "$base.again" ] || kill -s USR1 $$
-    ${openDoor}
+    ${acceptExecRequest}
   done
 ) </dev/null >/dev/null 2>&1 &
 watcher=$!`

@@ -33,7 +33,7 @@ export function defaultQueue(
  * schedulers reject a job that exceeds the limits of any of them. Returns undefined if at most one
  * queue is requested or none is eligible.
  */
-export function fittingQueues(
+export function eligibleQueues(
   submission: Submission,
   capacity: Pick<Capacity, 'queues'>,
   byDefault?: string,
@@ -55,7 +55,7 @@ export function fittingQueues(
  * Returns the scheduler's name for a GPU model, or undefined if it has none. In that case no model
  * is requested from the scheduler, and the site configuration declares the model.
  */
-export function modelHere(
+export function schedulerGpuModel(
   model: string | undefined,
   known: readonly string[] = [],
 ): string | undefined {
@@ -67,7 +67,7 @@ export function modelHere(
  * is the default queue; undefined means all queues. Limits of zero are ignored, because all nodes
  * may be temporarily down.
  */
-export function beyondNodes(
+export function checkNodeLimits(
   submission: Submission,
   capacity: Capacity,
   queue: string | undefined,

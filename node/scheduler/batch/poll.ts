@@ -5,13 +5,13 @@ import { clock } from '../../system/clock.ts'
 import { SchedulerFailure, type Observation } from '../driver.ts'
 import type { BatchRow } from './dialect.ts'
 import { followJobs, idleJobs, lockTasks } from './job-of-task.ts'
-import { placeRows } from './rows.ts'
+import { indexRows } from './rows.ts'
 import { neverRan, updateFromAccounting, updateStatus, type BatchTask } from './task-state.ts'
 import {
-  askRows,
-  endJobs,
+  queryRows,
+  cancelJobs,
   isUnfinished,
-  remember,
+  persistTranche,
   type AccountingResponse,
   type Scheduler,
   type Session,
@@ -32,12 +32,12 @@ export async function poll(
 ): Promise<readonly Observation[]> {
   const { dialect, shell } = scheduler
   if ([...session.tranches.values()].some(isUnfinished)) {
-    const rows = await askRows(scheduler, session, signal)
+    const rows = await queryRows(scheduler, session, signal)
     const byTag = Map.groupBy(rows, (row) => row.tag)
     const stuck = new Map<Tranche, ReadonlyMap<number, BatchRow>>()
     for (const [tag, tranche] of session.tranches) {
       if (tranche.jobId === undefined || !isUnfinished(tranche)) continue
-      const rowsByPosition = placeRows(byTag.get(tag) ?? [], tranche.jobId, tranche.tasks.length)
+      const rowsByPosition = indexRows(byTag.get(tag) ?? [], tranche.jobId, tranche.tasks.length)
       await updateTranche(
         scheduler,
         { tranche, jobId: tranche.jobId, places: rowsByPosition },
@@ -85,7 +85,7 @@ async function updateTranche(
   await lockHeld(scheduler, tranche, open, signal)
   const idle = idleJobs(tasks, rowsByPosition)
   tranche.hasIdleJobs = idle.length > 0
-  if (idle.length > 0) await endJobs(scheduler, { tranche, jobId, positions: idle }, signal)
+  if (idle.length > 0) await cancelJobs(scheduler, { tranche, jobId, positions: idle }, signal)
 }
 
 /** Prevents other jobs of the tranche from starting tasks that finished without ever running. */
@@ -146,8 +146,8 @@ async function cancelStuck(
       task.cancelled = true
       task.stuck ??= row.reason || reason
     }
-    remember(session, tranche, jobId)
-    await endJobs(scheduler, { tranche, jobId, positions }, signal)
+    persistTranche(session, tranche, jobId)
+    await cancelJobs(scheduler, { tranche, jobId, positions }, signal)
   }
 }
 
@@ -178,7 +178,7 @@ async function updateMissing(
   let found = 0
   for (const tranche of missing) {
     const { submission, tasks, jobId = '' } = tranche
-    const rowsByPosition = placeRows(byTag.get(submission.tag) ?? [], jobId, tasks.length)
+    const rowsByPosition = indexRows(byTag.get(submission.tag) ?? [], jobId, tasks.length)
     const checked = tasks.filter(isMissing)
     for (const task of checked) {
       const row = rowsByPosition.get(task.jobPosition)

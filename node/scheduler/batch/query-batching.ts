@@ -68,7 +68,7 @@ function isAhead({ base, status }: BatchTask): boolean {
 }
 
 /** Returns a shell for one round of queries that runs identical commands only once. */
-export function sharingAnswers(shell: BatchShell): BatchShell {
+export function memoizingShell(shell: BatchShell): BatchShell {
   const once = <Input, Result>(run: (input: Input, signal: AbortSignal) => Promise<Result>) => {
     const results = new Map<string, Promise<Result>>()
     return (input: Input, signal: AbortSignal): Promise<Result> => {

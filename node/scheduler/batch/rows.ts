@@ -7,7 +7,7 @@ import type { BatchRow } from './dialect.ts'
  * without positions applies to all positions that no other row covers. Such a row describes a
  * non-array job, or an array whose indexes are no longer reported.
  */
-export function placeRows(
+export function indexRows(
   rows: readonly BatchRow[],
   jobId: string,
   tasks: number,

@@ -32,7 +32,7 @@ interface SubmitRequest {
 type SubmitOutcome = Outcome<{ readonly jobId: string }, SubmitRefusal>
 
 /** @throws SchedulerFailure if the outcome of the submission is unknown */
-export async function handIn(
+export async function submitJob(
   scheduler: Scheduler,
   { command, tasks, find }: SubmitRequest,
   signal: AbortSignal,

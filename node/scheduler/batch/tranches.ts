@@ -61,7 +61,7 @@ export type AccountingResponse =
   | { readonly askedEpochMs: number; readonly rows: readonly BatchRow[] }
   | { readonly rows: undefined; readonly cause: unknown }
 
-export function restored({ sequence, submission, note }: StoredTranche<Note>): Tranche {
+export function restoreTranche({ sequence, submission, note }: StoredTranche<Note>): Tranche {
   const tasks = batchTasks(submission)
   for (const task of tasks) {
     task.cancelled = note.cancelled.includes(task.position)
@@ -71,7 +71,7 @@ export function restored({ sequence, submission, note }: StoredTranche<Note>): T
   return { sequence, submission, tasks, worklifeSeconds, jobId, hasIdleJobs: false }
 }
 
-export function remember({ store }: Session, tranche: Tranche, jobId: string | undefined): void {
+export function persistTranche({ store }: Session, tranche: Tranche, jobId: string | undefined): void {
   const { sequence, submission, tasks, worklifeSeconds } = tranche
   const cancelled = tasks.filter((task) => task.cancelled).map((task) => task.position)
   const stuck = tasks.flatMap(({ position, stuck: words }) =>
@@ -100,7 +100,7 @@ export function usersOf({ user }: Scheduler, session: Session): string[] {
   return [...users]
 }
 
-export async function askRows(
+export async function queryRows(
   scheduler: Scheduler,
   session: Session,
   signal: AbortSignal,
@@ -141,7 +141,7 @@ export function targetOf(
   return { tag, jobId, tasks: tasks.length, resources, positions: sorted }
 }
 
-export async function endJobs(
+export async function cancelJobs(
   { dialect, shell }: Scheduler,
   {
     tranche,

@@ -10,7 +10,7 @@
 // (signal-shield.ts).
 
 import { quote } from '../processes/quote.ts'
-import { nothingRestores, restoringArguments } from '../processes/signal-shield.ts'
+import { noRestoreToolMessage, restoringArguments } from '../processes/signal-shield.ts'
 
 /** Returns the argument prefix for a task's command, which must start in the task directory. */
 export function viewArguments(seenAt: string | undefined): readonly string[] {
@@ -53,7 +53,7 @@ export const viewProgram = `gn_seen=$1 gn_here=$(pwd -P)
 shift
 gn_path=$PATH PATH=\${GRIDNODE_HOST_PATH:-$PATH}
 ${restoreSignals}
-else echo 'gridnode: the task cannot start: ${nothingRestores}' >&2; exit 125; fi
+else echo 'gridnode: the task cannot start: ${noRestoreToolMessage}' >&2; exit 125; fi
 set -- --chdir "$gn_seen" --setenv PATH "$gn_path" --setenv GRIDNODE_VIEW_OF "$gn_here" -- "$@"
 ${mountSrunWrapper}
 gn_base=$gn_seen

@@ -16,7 +16,7 @@ import { accountArguments } from '../processes/switch-account.ts'
  * Job script fragment that waits for `$pause` seconds or until a local process writes to the FIFO.
  * The sleep process keeps the FIFO open, so its exit also ends the wait.
  */
-export const dozing = `doze() {
+export const waitForWakeup = `doze() {
   if [ -p "$1" ]; then
     sleep "$pause" <>"$1" &
     read -r ring <"$1" || :
@@ -27,7 +27,7 @@ export const dozing = `doze() {
  * Job script fragment, run in a loop, that starts a requested process alongside task `$child`. The
  * function `task_variables` sets the task's environment for it.
  */
-export const openDoor = `{ true >>"$base.door" && read -r visit <"$base.door"; } || visit=
+export const acceptExecRequest = `{ true >>"$base.door" && read -r visit <"$base.door"; } || visit=
   # Poll faster for a while after a request, because another may follow.
   calm=$((\${calm:-0} + 1))
   [ "$calm" -lt 600 ] || pause=1
@@ -182,6 +182,6 @@ exec 3>&1 4<&0
  *
  * @param base path of the task's records, without the extension
  */
-export function visitArguments(base: string, account: LocalAccount | undefined): readonly string[] {
+export function execArguments(base: string, account: LocalAccount | undefined): readonly string[] {
   return [...accountArguments(account), 'sh', '-c', callerSide, 'gridnode-visit', base, taskSide]
 }

@@ -1,8 +1,8 @@
 // Checks a submission against the limits and abilities of the embedded executor.
 
 import type { Abilities, Submission, SubmitRefusal } from '../driver.ts'
-import { seenAtFault } from '../processes/sandbox.ts'
-import { faultOf } from '../tranche-store.ts'
+import { checkSeenAt } from '../processes/sandbox.ts'
+import { checkSubmission } from '../tranche-store.ts'
 import { queueName, type EmbeddedConfig } from './config.ts'
 import type { TaskQueue } from './queue.ts'
 
@@ -21,7 +21,7 @@ export function submitRefusal(
 ): SubmitRefusal | undefined {
   const queue = queueName(config)
   const { coresPerTask, memoryBytesPerTask, walltimeSeconds } = submission.resources
-  const problem = faultOf(submission)
+  const problem = checkSubmission(submission)
   if (problem) return { reason: 'refused', words: problem }
   if (submission.queue !== undefined && submission.queue !== queue) {
     const words = `unknown queue ${submission.queue}: the only queue is ${queue}`
@@ -51,6 +51,6 @@ function missingAbility(abilities: Abilities, { seenAt, account }: Submission): 
   }
   if (seenAt === undefined) return undefined
   return abilities.seenAt
-    ? seenAtFault(seenAt)
+    ? checkSeenAt(seenAt)
     : 'cannot mount the task directory at the submission path: no sandbox is available'
 }

@@ -5,7 +5,7 @@
 
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import { clock } from '../../system/clock.ts'
-import type { ControlRefusal, ControlVerb } from '../driver.ts'
+import type { ControlRefusal, ControlAction } from '../driver.ts'
 import { readProcess, sendSignal } from '../processes/process-table.ts'
 import { commandsOf } from '../processes/task-processes.ts'
 import { hold, release, setSuspended, type Task, type TaskQueue } from './queue.ts'
@@ -23,7 +23,7 @@ const startingTries = 250
 export function control(
   taskQueue: TaskQueue,
   tasks: readonly Task[],
-  action: ControlVerb,
+  action: ControlAction,
 ): Outcome<{ afterwards(): Promise<void> }, ControlRefusal> {
   const nothing = { afterwards: () => Promise.resolve() }
   // Includes tasks whose supervisor is still starting. The action waits for it.
@@ -54,7 +54,7 @@ export function control(
 
 async function signalAll(tasks: readonly Task[], name: string): Promise<void> {
   for (const task of tasks) {
-    for (const one of await startedBy(task)) sendSignal(one, `SIG${name}` as NodeJS.Signals)
+    for (const one of await awaitProcesses(task)) sendSignal(one, `SIG${name}` as NodeJS.Signals)
   }
 }
 
@@ -62,7 +62,7 @@ async function signalAll(tasks: readonly Task[], name: string): Promise<void> {
 export async function applySuspension(tasks: readonly Task[], isSuspended: boolean): Promise<void> {
   for (const task of tasks) {
     const done = new Set<number>()
-    await startedBy(task)
+    await awaitProcesses(task)
     // The opposite action may have been requested in the meantime.
     const { status } = task
     if (status.kind !== 'running' || (status.suspended === true) !== isSuspended) continue
@@ -78,7 +78,7 @@ export async function applySuspension(tasks: readonly Task[], isSuspended: boole
 }
 
 /** Waits until a task has processes, and returns them. A newly started supervisor has none yet. */
-export async function startedBy(task: Task): Promise<readonly number[]> {
+export async function awaitProcesses(task: Task): Promise<readonly number[]> {
   let tries = 0
   while (tries < startingTries) {
     const { pid, status } = task

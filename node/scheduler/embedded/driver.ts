@@ -16,15 +16,15 @@ import {
   type Abilities,
   type Capacity,
   type ControlRefusal,
-  type ControlVerb,
+  type ControlAction,
   type Driver,
-  type Entered,
+  type TaskEntry,
   type Isolation,
   type Observation,
   type Submission,
   type SubmitRefusal,
 } from '../driver.ts'
-import { noteHalt, type HaltReason } from '../processes/halt.ts'
+import { recordHaltReason, type HaltReason } from '../processes/halt.ts'
 import { ownEnvironment } from '../processes/own-environment.ts'
 import { bootId } from '../processes/process-table.ts'
 import { openStarter } from '../processes/starter.ts'
@@ -43,7 +43,7 @@ import {
   capacityOf,
   emptyQueue,
   enqueue,
-  halted,
+  heldAndSuspended,
   hold,
   nextStarts,
   observations,
@@ -54,7 +54,7 @@ import {
   type TaskQueue,
   type Tranche,
 } from './queue.ts'
-import { boundOutput, markCutOutput, sampleRunning } from './sample.ts'
+import { truncateOutput, markTruncatedOutput, sampleRunning } from './sample.ts'
 import { adoptedWatch, type AdoptedWatch } from './watch.ts'
 
 interface Note {
@@ -233,7 +233,7 @@ export class EmbeddedDriver implements Driver {
   async control(
     tag: string,
     taskIndexes: readonly number[] | 'all',
-    action: ControlVerb,
+    action: ControlAction,
     signal: AbortSignal,
   ): Promise<Outcome<undefined, ControlRefusal>> {
     const session = this.#ready(signal)
@@ -257,7 +257,7 @@ export class EmbeddedDriver implements Driver {
     tag: string,
     taskIndex: number,
     signal: AbortSignal,
-  ): Promise<Outcome<Entered, ControlRefusal>> {
+  ): Promise<Outcome<TaskEntry, ControlRefusal>> {
     const {
       taskQueue,
       launcher: { environment },
@@ -277,7 +277,7 @@ export class EmbeddedDriver implements Driver {
 
   #save(session: Session, tranche: Tranche): void {
     const { sequence, submission, forgotten } = tranche
-    session.store.save({ sequence, submission, note: { forgotten, ...halted(tranche) } })
+    session.store.save({ sequence, submission, note: { forgotten, ...heldAndSuspended(tranche) } })
   }
 
   onHint(listener: () => void): void {
@@ -364,8 +364,8 @@ export class EmbeddedDriver implements Driver {
       session.launcher.starter.keep(limitsOf(session.launcher, task, elapsedMs))
       this.#sampleRegularly(session)
     } else {
-      boundOutput(task.directory, this.#outputBytesMax, task.cut)
-      markCutOutput(task.directory, this.#outputBytesMax, task.cut)
+      truncateOutput(task.directory, this.#outputBytesMax, task.cut)
+      markTruncatedOutput(task.directory, this.#outputBytesMax, task.cut)
       const memoryBytesPeak = session.launcher.groups?.remove(groupOf(task)) ?? task.memoryBytesPeak
       setEnded(session.taskQueue, task, memoryBytesPeak ? { ...found, memoryBytesPeak } : found)
       session.watch.remove(task.base)
@@ -397,7 +397,7 @@ export class EmbeddedDriver implements Driver {
   }
 
   #halt({ launcher }: Session, task: Task, reason: HaltReason): void {
-    noteHalt(task.base, reason)
+    recordHaltReason(task.base, reason)
     launcher.starter.halt(limitsOf(launcher, task), reason)
   }
 

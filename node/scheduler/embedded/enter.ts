@@ -5,13 +5,13 @@
 import { existsSync, readlinkSync } from 'node:fs'
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import { clock } from '../../system/clock.ts'
-import type { ControlRefusal, Entered } from '../driver.ts'
+import type { ControlRefusal, TaskEntry } from '../driver.ts'
 import { readDescendants, readProcess } from '../processes/process-table.ts'
 import type { SandboxOptions } from '../processes/sandbox.ts'
 import { accountArguments } from '../processes/switch-account.ts'
 import { renamedForSandbox } from '../processes/task-variables.ts'
 import { taskEnvironment } from '../tranche-store.ts'
-import { startedBy } from './control.ts'
+import { awaitProcesses } from './control.ts'
 import type { Task } from './queue.ts'
 
 /** Maximum time to wait for a sandbox to start. */
@@ -37,12 +37,12 @@ export async function enterTask(
   inherited: Readonly<Record<string, string>>,
   sandbox: SandboxOptions | undefined,
   signal: AbortSignal,
-): Promise<Outcome<Entered, ControlRefusal>> {
+): Promise<Outcome<TaskEntry, ControlRefusal>> {
   const {
     directory,
     tranche: { submission },
   } = task
-  await startedBy(task)
+  await awaitProcesses(task)
   if (!isRunning(task)) return refuse({ reason: 'state', words: 'the task is not running' })
   const own = taskEnvironment(submission, task.taskIndex)
   if (!sandbox) return ok({ prefix: [], environment: { ...inherited, ...own }, cwd: directory })

@@ -17,7 +17,7 @@ import {
   type StartRecord,
 } from '../processes/task-records.ts'
 
-export type Found =
+export type InspectedState =
   | { readonly kind: 'absent' }
   | {
       readonly kind: 'running'
@@ -32,7 +32,7 @@ export type Found =
  * Returns the state of a task. `base` is the path of its records, and `boot` is the current boot
  * ID.
  */
-export function inspect(base: string, boot: string): Found {
+export function inspect(base: string, boot: string): InspectedState {
   // Read the end record first: if it exists, the start record is complete.
   const end = readEnd(base)
   const start = readStart(base)

@@ -55,9 +55,9 @@ export async function openIsolation(config: IsolationConfig): Promise<OpenIsolat
   if (!limits) return { sandbox, groups, prefix: [], report }
   const own = readFileSync('/proc/self/limits', 'latin1')
   const isCounted = groups?.countsProcesses ?? false
-  const processes = lowered(own, 'nproc', isCounted ? Infinity : limits.processesMax)
-  const files = lowered(own, 'nofile', limits.openFilesMax)
-  const size = lowered(own, 'fsize', limits.fileBytesMax ?? halfOfDisk(stateDirectory))
+  const processes = lowerLimit(own, 'nproc', isCounted ? Infinity : limits.processesMax)
+  const files = lowerLimit(own, 'nofile', limits.openFilesMax)
+  const size = lowerLimit(own, 'fsize', limits.fileBytesMax ?? halfOfDisk(stateDirectory))
   const all = [processes, files, size].flatMap(({ options }) => options)
   if (!(await works(limitArguments(all)))) return { sandbox, groups, prefix: [], report }
   const isRoot = process.getuid?.() === 0
@@ -102,7 +102,7 @@ const rows = { nofile: 'Max open files', fsize: 'Max file size', nproc: 'Max pro
  *
  * @param own contents of `/proc/self/limits`
  */
-export function lowered(
+export function lowerLimit(
   own: string,
   name: keyof typeof rows,
   requested: number,

@@ -187,7 +187,7 @@ export function setSuspended(task: Task, isSuspended: boolean): void {
 }
 
 /** Returns the held and suspended tasks, for persisting. */
-export function halted({ tasks }: Tranche): {
+export function heldAndSuspended({ tasks }: Tranche): {
   readonly held: readonly number[]
   readonly suspended: readonly number[]
 } {

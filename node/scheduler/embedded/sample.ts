@@ -53,7 +53,7 @@ export function sampleRunning(
     ),
     limits.processesMax,
   )
-  for (const task of running) boundOutput(task.directory, limits.outputBytesMax, task.cut)
+  for (const task of running) truncateOutput(task.directory, limits.outputBytesMax, task.cut)
   for (const [task, { bytes, exceeded }] of sampled) {
     // The processes may already belong to the supervisor's next task.
     if (existsSync(`${task.base}.end`)) continue
@@ -97,7 +97,7 @@ const noteBytesMax = 64
  * Truncates each output stream of a task to `bytesMax` and adds truncated streams to `cut`. The
  * files are open in append mode, so later output is written at the new end.
  */
-export function boundOutput(directory: string, bytesMax: number, cut: Set<string>): void {
+export function truncateOutput(directory: string, bytesMax: number, cut: Set<string>): void {
   for (const stream of streams) {
     // A previous daemon process may have truncated the stream. Its notice must be preserved.
     const limit = bytesMax + (cut.has(stream) ? 0 : noteBytesMax)
@@ -120,7 +120,7 @@ function sizeOf(path: string): number {
 }
 
 /** Appends a notice to each truncated stream. Called once, after the task has finished. */
-export function markCutOutput(directory: string, bytesMax: number, cut: Set<string>): void {
+export function markTruncatedOutput(directory: string, bytesMax: number, cut: Set<string>): void {
   const notice = `\n[output beyond ${bytesMax} bytes was dropped]\n`
   for (const stream of cut) {
     withOutput(directory, stream, (file) => writeSync(file, notice))

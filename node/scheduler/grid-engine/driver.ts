@@ -8,13 +8,13 @@ import type { BatchCommand, SchedulerDialect, Target } from '../batch/dialect.ts
 import { BatchDriver, type BatchConfig } from '../batch/driver.ts'
 import { formatIndexes } from '../batch/indexes.ts'
 import { jobNameOf, ownerText, type ScriptDialect } from '../batch/job-script.ts'
-import { beyondNodes } from '../batch/limits.ts'
+import { checkNodeLimits } from '../batch/limits.ts'
 import { failed, unreadable } from '../batch/shell.ts'
 import {
   SchedulerFailure,
   type Abilities,
   type Capacity,
-  type ControlVerb,
+  type ControlAction,
   type Submission,
   type SubmitRefusal,
 } from '../driver.ts'
@@ -118,7 +118,7 @@ export function gridEngineDialect(config: GridEngineConfig): SchedulerDialect {
       throw failure('qsub', result)
     },
     refuse: (submission, capacity) =>
-      checkRequest(submission, config) ?? beyondNodes(submission, capacity, config.queue),
+      checkRequest(submission, config) ?? checkNodeLimits(submission, capacity, config.queue),
     query: ({ users }) => ({ argv: ['qstat', '-xml', '-s', 'prs', '-u', users.join(',')] }),
     readRows: (result) => requireParsed('qstat', result, parseJobs),
     async gone(shell, _missing, signal) {
@@ -334,7 +334,7 @@ function namesOf({ jobId, tasks, positions }: Target): string[] {
     .map((range) => `${jobId}.${range}`)
 }
 
-function controlCommands(action: ControlVerb, target: Target): BatchCommand[] {
+function controlCommands(action: ControlAction, target: Target): BatchCommand[] {
   const names = namesOf(target)
   switch (action.kind) {
     case 'hold':

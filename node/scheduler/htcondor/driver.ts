@@ -10,9 +10,9 @@ import { ok, refuse } from '../../../protocol/base/outcome.ts'
 import type { BatchCommand, JobScript, SchedulerDialect, Target } from '../batch/dialect.ts'
 import { BatchDriver, type BatchConfig } from '../batch/driver.ts'
 import { commentOf, jobNameOf } from '../batch/job-script.ts'
-import { beyondNodes } from '../batch/limits.ts'
+import { checkNodeLimits } from '../batch/limits.ts'
 import { failed, requireSuccess, unreadable } from '../batch/shell.ts'
-import { SchedulerFailure, type Abilities, type ControlVerb, type Submission } from '../driver.ts'
+import { SchedulerFailure, type Abilities, type ControlAction, type Submission } from '../driver.ts'
 import { ownEnvironment } from '../processes/own-environment.ts'
 import {
   jobAttributes,
@@ -87,7 +87,7 @@ export function htcondorDialect(config: HtcondorConfig): SchedulerDialect {
       const message = `no job ID in the output of condor_submit: ${result.stdout.trim().slice(0, 200)}`
       throw new SchedulerFailure('malformed', message)
     },
-    refuse: (submission, capacity) => beyondNodes(submission, capacity, queue),
+    refuse: (submission, capacity) => checkNodeLimits(submission, capacity, queue),
     query: ({ users, onlyTag }) => ({
       argv: [
         'condor_q',
@@ -283,7 +283,7 @@ function isOver(stderr: string): boolean {
   return lines.length > 0 && lines.every((line) => over.test(line))
 }
 
-function controlCommands(action: ControlVerb, target: Target): BatchCommand[] {
+function controlCommands(action: ControlAction, target: Target): BatchCommand[] {
   const ids = operands(target)
   const command = (program: string): BatchCommand[] => [{ argv: [program, ...ids] }]
   switch (action.kind) {

@@ -17,7 +17,7 @@ import type {
 import { BatchDriver, type BatchConfig } from '../batch/driver.ts'
 import { formatIndexes } from '../batch/indexes.ts'
 import { commentOf, jobNameOf } from '../batch/job-script.ts'
-import { beyondNodes, defaultQueue } from '../batch/limits.ts'
+import { checkNodeLimits, defaultQueue } from '../batch/limits.ts'
 import { queueReasons } from '../batch/queue-reasons.ts'
 import { failed, unreadable } from '../batch/shell.ts'
 import {
@@ -25,7 +25,7 @@ import {
   SchedulerFailure,
   type Abilities,
   type ControlRefusal,
-  type ControlVerb,
+  type ControlAction,
   type Submission,
 } from '../driver.ts'
 import type { RunResult } from '../processes/exec.ts'
@@ -33,7 +33,7 @@ import { quote } from '../processes/quote.ts'
 import {
   hostFields,
   hostGpuFields,
-  isAway,
+  isUnreachable,
   jobFields,
   parseAccounting,
   parseHosts,
@@ -98,7 +98,7 @@ export function lsfDialect(config: LsfConfig): SchedulerDialect {
       argv: ['bsub', ...submitArguments(submission, script, config)],
     }),
     readSubmitted,
-    refuse: (submission, capacity) => beyondNodes(submission, capacity, config.queue),
+    refuse: (submission, capacity) => checkNodeLimits(submission, capacity, config.queue),
     query: ({ users, onlyTag }) => ({
       argv: [
         'bjobs',
@@ -203,7 +203,7 @@ async function sharedResources(
   signal: AbortSignal,
 ): Promise<ReadonlyMap<string, number>> {
   const result = await shell.run({ argv: ['bhosts', '-s'] }, signal)
-  if (result.code !== 0 && isAway(result.stderr)) throw failure('bhosts', result)
+  if (result.code !== 0 && isUnreachable(result.stderr)) throw failure('bhosts', result)
   return parseShared(result.stdout)
 }
 
@@ -306,7 +306,7 @@ function readSubmitted(result: RunResult): ReturnType<SchedulerDialect['readSubm
 
 function failure(program: string, result: RunResult): SchedulerFailure {
   const message = `${program} failed: ${result.stderr.trim() || `exit code ${result.code}`}`
-  return isAway(result.stderr)
+  return isUnreachable(result.stderr)
     ? new SchedulerFailure('unreachable', message)
     : failed(program, result)
 }
@@ -326,7 +326,7 @@ function isOver(stderr: string): boolean {
   )
 }
 
-function controlCommands(action: ControlVerb, target: Target): BatchCommand[] {
+function controlCommands(action: ControlAction, target: Target): BatchCommand[] {
   // On an entire array, LSF would both hold the pending jobs and suspend the running jobs, so list
   // every index explicitly.
   const { tasks, positions } = target
@@ -346,7 +346,7 @@ function controlCommands(action: ControlVerb, target: Target): BatchCommand[] {
   }
 }
 
-function readControlled(_action: ControlVerb, result: RunResult): ControlRefusal | undefined {
+function readControlled(_action: ControlAction, result: RunResult): ControlRefusal | undefined {
   if (result.code === 0 || isOver(result.stderr)) return undefined
   const words = result.stderr.trim().replaceAll('\n', '; ')
   if (/permission|not allowed/i.test(words)) return { reason: 'refused', words }

@@ -326,7 +326,7 @@ const unreachableText = new RegExp(
 )
 
 /** Returns whether the message indicates that LSF was down or that the outcome is unknown. */
-export function isAway(message: string): boolean {
+export function isUnreachable(message: string): boolean {
   return unreachableText.test(message)
 }
 
@@ -336,7 +336,7 @@ export function isAway(message: string): boolean {
 export function refusalOf(stderr: string): SubmitRefusal | undefined {
   const words = stderr.trim().replaceAll('\n', '; ')
   const isRejection = /not submitted|illegal option|bad (argument|syntax)/i.test(words)
-  if (!isRejection || isAway(words)) return undefined
+  if (!isRejection || isUnreachable(words)) return undefined
   if (/no such queue/i.test(words)) return { reason: 'queueUnknown', words }
   if (/too many processors|hard limit|cannot exceed/i.test(words)) {
     return { reason: 'tooLarge', words }

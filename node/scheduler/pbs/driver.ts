@@ -19,7 +19,7 @@ import type {
 import { BatchDriver, type BatchConfig } from '../batch/driver.ts'
 import { formatIndexes } from '../batch/indexes.ts'
 import { jobNameOf, ownerText } from '../batch/job-script.ts'
-import { beyondNodes, defaultQueue } from '../batch/limits.ts'
+import { checkNodeLimits, defaultQueue } from '../batch/limits.ts'
 import { queueReasons } from '../batch/queue-reasons.ts'
 import { failed, unreadable } from '../batch/shell.ts'
 import {
@@ -28,7 +28,7 @@ import {
   type Abilities,
   type Capacity,
   type ControlRefusal,
-  type ControlVerb,
+  type ControlAction,
   type Submission,
 } from '../driver.ts'
 import type { RunResult } from '../processes/exec.ts'
@@ -41,7 +41,7 @@ import {
   pbsRows,
   queueCapacity,
   resourceAt,
-  runningQueues,
+  executionQueues,
   textAt,
   type Attributes,
   type PbsJob,
@@ -173,7 +173,7 @@ export function pbsCommon(
       throw new SchedulerFailure('malformed', message)
     },
     // PBS accepts requests that no node can satisfy and leaves them pending.
-    refuse: (submission, capacity) => beyondNodes(submission, capacity, config.queue),
+    refuse: (submission, capacity) => checkNodeLimits(submission, capacity, config.queue),
     async find(shell, { tag, users }, signal) {
       const argv = ['qselect', '-u', users.join(','), '-N', jobNameOf(tag)]
       const text = await shell.ask(argv, signal)
@@ -320,7 +320,7 @@ export function isOver(stderr: string): boolean {
   return lines.length > 0 && lines.every((line) => over.test(line))
 }
 
-function controlCommands(action: ControlVerb, target: Target): BatchCommand[] {
+function controlCommands(action: ControlAction, target: Target): BatchCommand[] {
   // Arrays are held and released as a unit, and running subjobs continue. PBS rejects holds on
   // individual subjobs.
   const held = target.allSuited ? [idOf(target)] : operands(target)
@@ -340,7 +340,7 @@ function controlCommands(action: ControlVerb, target: Target): BatchCommand[] {
   }
 }
 
-function readControlled({ kind }: ControlVerb, result: RunResult): ControlRefusal | undefined {
+function readControlled({ kind }: ControlAction, result: RunResult): ControlRefusal | undefined {
   const words = result.stderr.trim().replaceAll('\n', '; ')
   if (result.code === 0) return undefined
   if ((kind === 'hold' || kind === 'release') && /invalid request/i.test(words)) {
@@ -376,7 +376,7 @@ export function pbsCapacity(
   const reasons = queueReasons('PBS', only, queues)
   const named = queues.find((queue) => queue.name === only)
   if (named?.isBehind) reasons.push(`PBS queue ${only} accepts jobs only from a routing queue`)
-  if (named?.usable && runningQueues(named, queues).length === 0) {
+  if (named?.usable && executionQueues(named, queues).length === 0) {
     reasons.push(`PBS queue ${only} does not route to any usable execution queue`)
   }
   return {

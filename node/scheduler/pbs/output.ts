@@ -387,7 +387,7 @@ const routesMax = 8
  * Returns the execution queues for a queue: the queue itself, or the final destinations of a
  * routing queue.
  */
-export function runningQueues(
+export function executionQueues(
   queue: PbsQueue,
   queues: readonly PbsQueue[],
   steps = routesMax,
@@ -396,7 +396,7 @@ export function runningQueues(
   if (steps === 0) return []
   return queue.routes.flatMap((route) => {
     const next = queues.find(({ name, usable }) => usable && name === route)
-    return next ? runningQueues(next, queues, steps - 1) : []
+    return next ? executionQueues(next, queues, steps - 1) : []
   })
 }
 
@@ -409,7 +409,7 @@ export function queueCapacity(
   nodes: readonly PbsNode[],
   queues: readonly PbsQueue[] = [],
 ): QueueCapacity {
-  const running = runningQueues(queue, queues)
+  const running = executionQueues(queue, queues)
   const names = running.map(({ name }) => name)
   const own =
     running.length === 0

@@ -11,7 +11,7 @@ import { formatIndexes } from '../batch/indexes.ts'
 import { jobNameOf } from '../batch/job-script.ts'
 import { defaultQueue } from '../batch/limits.ts'
 import { requireSuccess, unreadable } from '../batch/shell.ts'
-import type { Chunk, ControlVerb, Submission } from '../driver.ts'
+import type { Chunk, ControlAction, Submission } from '../driver.ts'
 import {
   idOf,
   ownerArguments,
@@ -98,7 +98,7 @@ export function torqueDialect(config: PbsConfig): SchedulerDialect {
       if (!nodes) throw unreadable('pbsnodes', text)
       const queues = torqueQueues(await shell.ask(['qstat', '-Q', '-f'], signal))
       const server = await shell.ask(['qstat', '-B', '-f'], signal)
-      instantiatesAll = takesIdleLimit(server)
+      instantiatesAll = supportsIdleLimit(server)
       const byDefault = /^ {4}default_queue = (\S+)$/m.exec(server)?.[1]
       const queue = config.queue ?? defaultQueue(byDefault, config.extraArguments)
       return pbsCapacity(nodes, pbsQueues(queues), queue)
@@ -110,7 +110,7 @@ export function torqueDialect(config: PbsConfig): SchedulerDialect {
  * Returns whether the server accepts `qsub -i`, which was added in 6.1. A server with its own
  * idle_slot_limit rejects higher values.
  */
-export function takesIdleLimit(server: string): boolean {
+export function supportsIdleLimit(server: string): boolean {
   const version = /^ {4}pbs_version = (\S+)$/m.exec(server)?.[1]
   if (version === undefined || /^ {4}idle_slot_limit = /m.test(server)) return false
   return !/^([0-5]|6\.0)\./.test(version)
@@ -186,7 +186,7 @@ function operands(target: Target): string[] {
   return [...part, idOf(target)]
 }
 
-function controlCommands(action: ControlVerb, target: Target): BatchCommand[] {
+function controlCommands(action: ControlAction, target: Target): BatchCommand[] {
   switch (action.kind) {
     case 'hold':
       return [{ argv: ['qhold', '-h', 'u', ...operands(target)] }]

@@ -12,7 +12,7 @@ import { readFileSync } from 'node:fs'
 import { sendSignal } from './process-table.ts'
 import { membersOf, type Member } from './task-processes.ts'
 
-export interface Choice {
+export interface TerminationPlan {
   /** Processes to send SIGTERM to. */ readonly ask: readonly number[]
   /** Processes to stop, because they wait for processes that were signaled. */
   readonly stop: readonly number[]
@@ -44,7 +44,7 @@ const execWindowMs = 3_000
  * Decides which processes of a task to signal, stop or keep running. In `members`, each process
  * must follow its parent.
  */
-export function chooseToAsk(members: readonly Member[]): Choice {
+export function planTermination(members: readonly Member[]): TerminationPlan {
   /** For each process, the number of programs with a handler in its subtree. */
   const saving = new Map<number, number>()
   const savers = new Set<number>()
@@ -78,9 +78,9 @@ export function chooseToAsk(members: readonly Member[]): Choice {
  *
  * @returns whether anything changed, in which case the next call should follow soon
  */
-export type EndRequest = (supervisor: number, base: string, nowMs: number) => boolean
+export type TerminationStep = (supervisor: number, base: string, nowMs: number) => boolean
 
-export function openEndRequest(): EndRequest {
+export function openTermination(): TerminationStep {
   /** Command line of each process at the time that it was signaled. */
   const signaled = new Map<number, string>()
   /** Descendants that signaled processes started afterward, possibly to save data. */
@@ -98,7 +98,7 @@ export function openEndRequest(): EndRequest {
       if (!seen.has(pid) && (signaled.has(parent) || helpers.has(parent))) helpers.add(pid)
       seen.add(pid)
     }
-    const { ask, stop, leave } = chooseToAsk(members.filter(({ pid }) => !helpers.has(pid)))
+    const { ask, stop, leave } = planTermination(members.filter(({ pid }) => !helpers.has(pid)))
     for (const pid of stop) sendSignal(pid, 'SIGSTOP')
     // The task may be suspended.
     for (const pid of leave) sendSignal(pid, 'SIGCONT')

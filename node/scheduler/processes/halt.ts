@@ -9,7 +9,7 @@
 import { existsSync, renameSync, writeFileSync } from 'node:fs'
 import { clock, type Timer } from '../../system/clock.ts'
 import type { EndedHow } from '../driver.ts'
-import { openEndRequest } from './end-request.ts'
+import { openTermination } from './end-request.ts'
 import { isAlive, sendSignal } from './process-table.ts'
 import { processesOf } from './task-processes.ts'
 import { readStart } from './task-records.ts'
@@ -37,7 +37,7 @@ const halting = new Map<string, { killMs: number }>()
  * On a busy machine, a supervisor may claim the task only after that time, so the timer waits for
  * the start record unless `isClaimed` is set.
  */
-export function keepWalltime(limits: Limits, isClaimed = false): Timer {
+export function enforceWalltime(limits: Limits, isClaimed = false): Timer {
   const dueMs = clock.monotonicMs() + limits.walltimeMs
   let timer: Timer
   const wait = (): void => {
@@ -55,7 +55,7 @@ export function keepWalltime(limits: Limits, isClaimed = false): Timer {
 /** Resumes enforcement for a task of a previous starter, which may already have been halting it. */
 export function resume(limits: Limits): void {
   if (existsSync(`${limits.base}.halt`)) void halt(limits, 'cancelled')
-  else keepWalltime(limits, true)
+  else enforceWalltime(limits, true)
 }
 
 /**
@@ -76,11 +76,11 @@ export async function halt(
   const deadline = { killMs }
   halting.set(base, deadline)
   let isRecorded = false
-  const request = openEndRequest()
+  const request = openTermination()
   for (let pollMs = pollMsMin; !isOver(base); pollMs = Math.min(pollMsMax, pollMs * 1.5)) {
     const nowMs = clock.monotonicMs()
     const pid = supervisorOf(base)
-    isRecorded ||= noteHalt(base, reason)
+    isRecorded ||= recordHaltReason(base, reason)
     if (pid !== undefined && nowMs >= deadline.killMs) {
       const all = processesOf(pid, base)
       // Stop all processes first, so that none can fork, or continue after a process that it waited
@@ -103,7 +103,7 @@ export async function halt(
  * requests the halt, so that a later process finds the reason and terminates the task. Returns
  * false if the disk is full, in which case the task is still terminated.
  */
-export function noteHalt(base: string, reason: HaltReason): boolean {
+export function recordHaltReason(base: string, reason: HaltReason): boolean {
   try {
     if (existsSync(`${base}.halt`)) return true
     const unfinished = `${base}.halt-${process.pid}`

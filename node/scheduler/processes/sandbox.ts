@@ -16,7 +16,7 @@ import { dirname, join, normalize, relative, sep } from 'node:path'
 import { messageOf } from '../../system/failure.ts'
 import { SchedulerFailure, type LocalAccount } from '../driver.ts'
 import { run } from './exec.ts'
-import { ignoringArguments, nothingRestores, restoringArguments } from './signal-shield.ts'
+import { ignoringArguments, noRestoreToolMessage, restoringArguments } from './signal-shield.ts'
 import { accountArguments } from './switch-account.ts'
 
 export interface SandboxOptions {
@@ -137,7 +137,7 @@ async function probe(options: SandboxOptions): Promise<OpenedSandbox> {
     const works = (await commandError([...empty, ...restore, 'true'])) === undefined
     if (works) return { sandbox: { ...options, restore } }
   }
-  return { fault: nothingRestores }
+  return { fault: noRestoreToolMessage }
 }
 
 async function commandError(argv: readonly string[]): Promise<string | undefined> {
@@ -152,7 +152,7 @@ async function commandError(argv: readonly string[]): Promise<string | undefined
 /**
  * Returns the reason why a task directory cannot be mounted at this path, or undefined if it can.
  */
-export function seenAtFault(seenAt: string): string | undefined {
+export function checkSeenAt(seenAt: string): string | undefined {
   const path = normalize(seenAt)
   const top = `/${path.split('/')[1] ?? ''}`
   if (path === '/' || systemDirectories.includes(top)) {

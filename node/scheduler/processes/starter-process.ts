@@ -14,12 +14,12 @@ import { spawn, type ChildProcess } from 'node:child_process'
 import { clock, type Timer } from '../../system/clock.ts'
 import { SchedulerFailure } from '../driver.ts'
 import { exitCode, run } from './exec.ts'
-import { halt, keepWalltime, resume } from './halt.ts'
-import type { StartNews, StartOrder } from './starter.ts'
+import { halt, enforceWalltime, resume } from './halt.ts'
+import type { StarterEvent, StarterRequest } from './starter.ts'
 import { openSweeper } from './task-processes.ts'
 import { recordKilled } from './task-records.ts'
 
-type Request<Kind extends StartOrder['kind']> = Extract<StartOrder, { kind: Kind }>
+type Request<Kind extends StarterRequest['kind']> = Extract<StarterRequest, { kind: Kind }>
 type Work = Request<'start' | 'offer'>
 
 interface Supervisor {
@@ -31,7 +31,7 @@ interface Supervisor {
 const running = new Map<number, AbortController>()
 let busy = 0
 const sweeper = openSweeper()
-let unsent: StartNews[] = []
+let unsent: StarterEvent[] = []
 
 /** Unclaimed offers of each pool, keyed by request ID, in arrival order. */
 const pools = new Map<string, Map<number, Work>>()
@@ -49,7 +49,7 @@ const quietMs = 300
  */
 const respawnDelayMs = 5_000
 
-function handleRequest(request: StartOrder): void {
+function handleRequest(request: StarterRequest): void {
   switch (request.kind) {
     case 'prepare':
       supervisors = request
@@ -105,7 +105,7 @@ function openSupervisor(): Supervisor | undefined {
   const assign = (work: Work | undefined): void => {
     busy += (work ? 1 : 0) - (current ? 1 : 0)
     current?.timer.stop()
-    current = work && { work, sinceMs: clock.monotonicMs(), timer: keepWalltime(work.limits) }
+    current = work && { work, sinceMs: clock.monotonicMs(), timer: enforceWalltime(work.limits) }
     if (!work) return
     child.stdin?.write(work.input)
     // The previous task may have stopped the supervisor.
@@ -216,7 +216,7 @@ function exitIfIdle(): void {
 }
 
 /** Batches the events of one tick, because waking the daemon costs more than parsing a message. */
-function report(event: StartNews): void {
+function report(event: StarterEvent): void {
   if (unsent.push(event) > 1) return
   clock.after(0, () => {
     send(unsent)
@@ -224,7 +224,7 @@ function report(event: StartNews): void {
   })
 }
 
-function send(events: readonly StartNews[]): void {
+function send(events: readonly StarterEvent[]): void {
   // The daemon may have exited in the meantime.
   if (process.connected) process.send?.(events, undefined, undefined, () => {})
 }

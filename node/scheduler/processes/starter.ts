@@ -11,7 +11,7 @@ import type { HaltReason, Limits } from './halt.ts'
 import { ownEnvironment } from './own-environment.ts'
 
 /** Requests to the starter; see starter-process.ts. */
-export type StartOrder =
+export type StarterRequest =
   /** Sent first if supervisors are used. */
   | ({ readonly id: number; readonly kind: 'prepare' } & Supervisors)
   | ({ readonly id: number; readonly kind: 'start' | 'offer' } & Work)
@@ -61,7 +61,7 @@ interface RunLimits {
   readonly input: string
 }
 
-export type StartNews =
+export type StarterEvent =
   | { readonly id: number; readonly kind: 'started'; readonly pid: number }
   /** The process could not be started, because the system is out of processes or memory. */
   | { readonly id: number; readonly kind: 'failed' }
@@ -128,7 +128,7 @@ export interface Starter {
 }
 
 interface PendingRequest {
-  onEvent(event: StartNews): void
+  onEvent(event: StarterEvent): void
   onFailure(failure: SchedulerFailure): void
 }
 
@@ -173,7 +173,7 @@ export function openStarter({
     const onStarterExit = (): void => {
       if (child === opened) lose(starterFailure('the command starter process exited'))
     }
-    opened.on('message', (all: readonly StartNews[]) => {
+    opened.on('message', (all: readonly StarterEvent[]) => {
       for (const event of all) {
         if (child === opened) pending.get(event.id)?.onEvent(event)
       }
@@ -185,16 +185,16 @@ export function openStarter({
     if (supervisors) sendTo(opened, { id: ++last, kind: 'prepare', ...supervisors })
     return opened
   }
-  const fail = ({ id }: StartOrder, cause: unknown): void =>
+  const fail = ({ id }: StarterRequest, cause: unknown): void =>
     pending
       .get(id)
       ?.onFailure(starterFailure('cannot send a request to the command starter process', cause))
-  const sendTo = (to: ChildProcess, request: StartOrder): void => {
+  const sendTo = (to: ChildProcess, request: StarterRequest): void => {
     to.send(request, (error) => {
       if (error) fail(request, error)
     })
   }
-  const send = (request: StartOrder): void => {
+  const send = (request: StarterRequest): void => {
     try {
       sendTo((child ??= open()), request)
     } catch (cause) {

@@ -20,7 +20,7 @@ import {
 } from './output.ts'
 
 /** @throws SchedulerFailure if accounting is configured but does not respond */
-export async function askAccounting(
+export async function querySlurmAccounting(
   shell: BatchShell,
   missing: readonly MissingJob[],
   signal: AbortSignal,

@@ -1,10 +1,10 @@
 // Builds the argument lists of Slurm commands. Pure.
 
 import { unreachable } from '../../../protocol/base/assert.ts'
-import type { BatchCommand, BatchRow, QueryAsk, Target } from '../batch/dialect.ts'
+import type { BatchCommand, BatchRow, QueryParams, Target } from '../batch/dialect.ts'
 import { formatIndexes } from '../batch/indexes.ts'
 import { commentOf, jobNameOf, type ScriptDialect } from '../batch/job-script.ts'
-import type { Chunk, ControlVerb, Resources, Submission } from '../driver.ts'
+import type { Chunk, ControlAction, Resources, Submission } from '../driver.ts'
 import { nodeFields } from './capacity.ts'
 import { jobFields } from './output.ts'
 
@@ -145,7 +145,7 @@ export const slurmScript: ScriptDialect = {
  * an operator can release it. Tasks are suspended by signaling all their processes, because
  * `scontrol suspend` requires an operator and releases the cores to other jobs.
  */
-export function controlCommands(action: ControlVerb, target: Target): BatchCommand[] {
+export function controlCommands(action: ControlAction, target: Target): BatchCommand[] {
   const name = cancelArguments(target.jobId, target.positions).join()
   const scontrol = (...args: string[]): BatchCommand => ({ argv: ['scontrol', ...args] })
   switch (action.kind) {
@@ -200,7 +200,7 @@ export function startAgainArguments(rows: readonly BatchRow[], nowEpochMs: numbe
  * Queries use `--all`. Without it, only root sees the jobs and nodes of hidden partitions, and
  * partitions for guest jobs are often hidden.
  */
-export function queryArguments({ users, onlyTag }: QueryAsk): string[] {
+export function queryArguments({ users, onlyTag }: QueryParams): string[] {
   const only = onlyTag === undefined ? [] : [`--name=${jobNameOf(onlyTag)}`]
   return ['--all', '-h', '-t', 'all', `--user=${users.join(',')}`, '-O', jobFields, ...only]
 }

@@ -7,7 +7,7 @@ import type { BatchRow, SchedulerDialect } from '../batch/dialect.ts'
 import { BatchDriver, type BatchConfig } from '../batch/driver.ts'
 import { failed, requireSuccess, unreadable } from '../batch/shell.ts'
 import { SchedulerFailure, type Abilities } from '../driver.ts'
-import { askAccounting } from './accounting.ts'
+import { querySlurmAccounting } from './accounting.ts'
 import { parseCounts, parseLicenses, parseNodes } from './capacity.ts'
 import {
   cancelArguments,
@@ -90,7 +90,7 @@ export function slurmDialect(config: SlurmConfig): SchedulerDialect {
       return config.memoryEnforced ? rows.map(overMemory) : rows
     },
     async gone(shell, missing, signal) {
-      const rows = await askAccounting(shell, missing, signal)
+      const rows = await querySlurmAccounting(shell, missing, signal)
       return config.memoryEnforced ? rows.map(overMemory) : rows
     },
     cancel: ({ jobId, positions }) => [{ argv: ['scancel', ...cancelArguments(jobId, positions)] }],

@@ -5,7 +5,7 @@
 // Invariant: a list equals the result of a full scan, in the same order.
 
 import { compareBytes } from '../../../protocol/base/ids.ts'
-import { likeName } from '../../../protocol/base/name-pattern.ts'
+import { matchesNamePattern } from '../../../protocol/base/name-pattern.ts'
 import type { Tables, Write } from '../../../protocol/base/tables.ts'
 import { speaksFor } from '../../../protocol/machine/home/users/users.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
@@ -30,7 +30,7 @@ const sortOrders: Readonly<Record<string, Order>> = {
 }
 export const jobSorts = Object.keys(sortOrders).flatMap((name) => [name, `-${name}`])
 
-export interface JobsMeant {
+export interface JobSelection {
   /** Selects the jobs of the user with this key; undefined selects all. */
   readonly key: string | undefined
   /** A pattern with * and ?, or a substring of the name. */
@@ -47,11 +47,11 @@ export interface JobsMeant {
   readonly sort?: string | undefined
 }
 
-export interface KeptLists {
+export interface CachedLists {
   /** Must be called before the writes are applied to the tables. */
   writing(writes: readonly Write[]): void
   /** The result is valid until the next write. */
-  of(selection: JobsMeant): JobsByKind
+  of(selection: JobSelection): JobsByKind
 }
 
 interface CachedList {
@@ -64,7 +64,7 @@ const listsMax = 64
 /** Maximum length of the change journal. A list that falls further behind is rebuilt. */
 const writtenMax = 4_096
 
-export function openKeptLists(tables: Tables): KeptLists {
+export function openCachedLists(tables: Tables): CachedLists {
   const lists = new Map<string, CachedList>()
   /** The change journal: jobs as they were before each write, starting at position `first`. */
   const written: { readonly id: string; readonly old: Job | undefined }[] = []
@@ -127,7 +127,7 @@ export function openKeptLists(tables: Tables): KeptLists {
       const order = orderOf(sort)
       const pattern = like === undefined || /[*?]/.test(like) ? like : `*${like}*`
       const isSelected = (job: Job): boolean =>
-        (pattern === undefined || likeName(pattern, job.name)) &&
+        (pattern === undefined || matchesNamePattern(pattern, job.name)) &&
         (!owners || owners.has(get(tables, 'jobNotes', job.id)?.document.key ?? '')) &&
         (!filter || filter.fits(job))
       let cached = lists.get(name)

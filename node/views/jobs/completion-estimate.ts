@@ -24,7 +24,7 @@ export interface Run {
   readonly endedMs?: number | undefined
 }
 
-export function paceOf(
+export function estimateCompletion(
   tables: Tables,
   job: Job,
   nowEpochMs: number,

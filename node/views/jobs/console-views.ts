@@ -11,20 +11,20 @@ import { get } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
 import {
   inOrder,
-  openKeptLists,
+  openCachedLists,
   type JobKind,
-  type JobsMeant,
-  type KeptLists,
+  type JobSelection,
+  type CachedLists,
 } from './cached-lists.ts'
 import { filterOf, valuesOf, type FilterField, type JobFilter } from './job-filter.ts'
-import { taskLog, type LogAsked, type LogParts } from './job-streams.ts'
+import { taskLog, type LogQuery, type LogParts } from './job-streams.ts'
 import { jobSummary } from './job-view.ts'
 import { lastOffset } from './log-tail.ts'
 import { overviewOf } from './overview.ts'
 
 const pieceBytesMax = 256 * 1024
 
-export interface JobsAsked extends Omit<JobsMeant, 'filter'> {
+export interface JobListQuery extends Omit<JobSelection, 'filter'> {
   readonly kind: JobKind | undefined
   readonly filter?: JobFilter
 }
@@ -35,7 +35,7 @@ export interface JobsAsked extends Omit<JobsMeant, 'filter'> {
  */
 export function jobsPage(
   tables: Tables,
-  query: JobsAsked & {
+  query: JobListQuery & {
     readonly skip: number
     readonly limit: number
     /** Jobs submitted later are counted but not listed. */
@@ -72,7 +72,7 @@ export function jobsPage(
 }
 
 /** Returns the jobs of all pages of a list, or only the first `max`. */
-export function jobsInOrder(tables: Tables, query: JobsAsked, max = Infinity): readonly Job[] {
+export function jobsInOrder(tables: Tables, query: JobListQuery, max = Infinity): readonly Job[] {
   const all = listsOf(tables).of(selectionOf(tables, query))
   const lists = query.kind === undefined ? Object.values(all) : [all[query.kind]]
   const found: Job[] = []
@@ -100,12 +100,12 @@ export function jobValues(tables: Tables, key: string | undefined): JobValues {
   return { site: countValues('site'), queue: countValues('queue'), project: countValues('project') }
 }
 
-function selectionOf(tables: Tables, { filter, ...query }: JobsAsked): JobsMeant {
+function selectionOf(tables: Tables, { filter, ...query }: JobListQuery): JobSelection {
   return { ...query, ...(filter && { filter: filterOf(tables, filter) }) }
 }
 
-function listsOf(tables: Tables): KeptLists {
-  return overviewOf(tables)?.lists ?? openKeptLists(tables)
+function listsOf(tables: Tables): CachedLists {
+  return overviewOf(tables)?.lists ?? openCachedLists(tables)
 }
 
 function newerThan(until: number, jobs: readonly Job[], sort = ''): number {
@@ -124,7 +124,7 @@ function newerThan(until: number, jobs: readonly Job[], sort = ''): number {
  */
 export async function logPart(
   parts: LogParts,
-  query: Omit<LogAsked, 'follow'> & { readonly offset: number; readonly waitSeconds: number },
+  query: Omit<LogQuery, 'follow'> & { readonly offset: number; readonly waitSeconds: number },
   signal: AbortSignal,
 ): Promise<LogPart> {
   const task = () => get(parts.tables, 'homeTasks', taskKey(query.job, query.task))

@@ -3,14 +3,14 @@
 
 import { jobOfDecimal } from '../../../protocol/base/decimal-id.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
-import { likeName } from '../../../protocol/base/name-pattern.ts'
+import { matchesNamePattern } from '../../../protocol/base/name-pattern.ts'
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import { unshape } from '../../../protocol/base/shape.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import {
-  describeFault,
+  formatDirectiveError,
   readDirectives,
-  type DirectiveFault,
+  type DirectiveError,
   type Directives,
   type NodeSize,
 } from '../../../protocol/scripts/directives.ts'
@@ -29,7 +29,7 @@ import {
   type JobOptions,
 } from '../../../protocol/scripts/options/job-options.ts'
 import { readOwnOption } from '../../../protocol/scripts/options/native-options.ts'
-import type { OpenFault } from '../../../protocol/scripts/options/reading.ts'
+import type { OverridableError } from '../../../protocol/scripts/options/reading.ts'
 import { splitWords } from '../../../protocol/scripts/options/script-lines.ts'
 import {
   commandLines,
@@ -37,7 +37,7 @@ import {
   siteDirectoryWarnings,
   submissionWarnings,
 } from '../../../protocol/scripts/script-warnings.ts'
-import { asksOf, wrongAnswers } from '../../../protocol/scripts/site-templates.ts'
+import { promptsOf, promptErrors } from '../../../protocol/scripts/site-templates.ts'
 import type {
   DraftFault,
   DraftJob,
@@ -69,8 +69,8 @@ interface DraftContext {
 
 export function readDraft(draft: Draft, context: DraftContext): DraftResponse {
   const { said: given, wrong: unparsed } = readOptions(draft)
-  const asks = asksOf(draft.script)
-  const optionErrors = { ...wrongAnswers(asks, draft.options), ...unparsed }
+  const asks = promptsOf(draft.script)
+  const optionErrors = { ...promptErrors(asks, draft.options), ...unparsed }
   const requested = { said: given, ...(context.node && { node: context.node }) }
   const read = readDirectives(draft.script, requested)
   const directives = read.ok ? read.value : read.refusal.understood
@@ -118,11 +118,11 @@ const optionOf: Readonly<Partial<Record<keyof JobOptions, string>>> = {
   sites: 'sites',
 }
 
-function draftFault(fault: DirectiveFault & Partial<OpenFault>): DraftFault {
+function draftFault(fault: DirectiveError & Partial<OverridableError>): DraftFault {
   const answers = (fault.unless ?? []).flatMap((key) => optionOf[key] ?? [])
   return {
     line: fault.line,
-    words: describeFault({ ...fault, line: 0 }),
+    words: formatDirectiveError({ ...fault, line: 0 }),
     ...(answers.length > 0 && { answers }),
   }
 }
@@ -222,7 +222,7 @@ function parentNamed(reference: string, own: Iterable<Job>): JobId | undefined {
   for (const { id, name } of own) {
     if (id === decimal || (/^[0-9a-f]{4,12}$/.test(reference) && id.startsWith(reference)))
       return id
-    if (named === undefined && likeName(reference, name)) named = id
+    if (named === undefined && matchesNamePattern(reference, name)) named = id
   }
   return named
 }

@@ -1,7 +1,7 @@
 // Filters jobs by state, site, queue, project, name and user, either including or excluding the
 // given values.
 
-import { likeName, likeSite } from '../../../protocol/base/name-pattern.ts'
+import { matchesNamePattern, matchesSitePattern } from '../../../protocol/base/name-pattern.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { documentNow } from '../../../protocol/machine/model/current-job.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
@@ -68,7 +68,7 @@ export function filterOf(
           isNegated !==
           valuesOf(tables, job, field).some((value) =>
             patterns.some((pattern) =>
-              field === 'site' ? likeSite(pattern, value) : likeName(pattern, value),
+              field === 'site' ? matchesSitePattern(pattern, value) : matchesNamePattern(pattern, value),
             ),
           ),
       ),

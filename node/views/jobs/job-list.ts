@@ -2,7 +2,7 @@
 // because a response contains only a limited number of jobs.
 
 import type { JobId } from '../../../protocol/base/ids.ts'
-import { likeName, likeSite } from '../../../protocol/base/name-pattern.ts'
+import { matchesNamePattern, matchesSitePattern } from '../../../protocol/base/name-pattern.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { documentNow } from '../../../protocol/machine/model/current-job.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
@@ -45,7 +45,7 @@ export function listJobs(
       matchesQuery(tables, job, query) &&
       isVisible(job) &&
       (is === undefined || stateName(tables, job) === is) &&
-      (site === undefined || sitesOf(tables, job).some((one) => likeSite(site, one))),
+      (site === undefined || sitesOf(tables, job).some((one) => matchesSitePattern(site, one))),
   ).map((job) => jobSummary(tables, job))
 }
 
@@ -88,12 +88,12 @@ function matchesQuery(tables: Tables, job: Job, query: JobsQuery): boolean {
   if (state !== 'all' && (job.state.kind === 'ended') !== (state === 'ended')) return false
   if (user !== undefined && job.user !== user) return false
   if (name !== undefined && job.name !== name) return false
-  if (like !== undefined && !likeName(like, job.name)) return false
+  if (like !== undefined && !matchesNamePattern(like, job.name)) return false
   if (owner === undefined && queue === undefined && project === undefined) return true
   const document = documentNow(viewOf(tables), job.id)
   return (
     (owner === undefined || document?.key === owner) &&
-    (queue === undefined || likeName(queue, document?.queue ?? '')) &&
-    (project === undefined || likeName(projectKey(project), projectKey(document?.project ?? '')))
+    (queue === undefined || matchesNamePattern(queue, document?.queue ?? '')) &&
+    (project === undefined || matchesNamePattern(projectKey(project), projectKey(document?.project ?? '')))
   )
 }

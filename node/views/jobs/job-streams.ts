@@ -99,7 +99,7 @@ export interface LogParts {
   peekRemote(task: HomeTask, request: string, signal: AbortSignal): Promise<string>
 }
 
-export interface LogAsked {
+export interface LogQuery {
   readonly job: JobId
   readonly task: number
   readonly stream: 'stdout' | 'stderr'
@@ -113,7 +113,7 @@ const followMs = 250
 /** Streams a task's output. With `follow`, continues until the task has finished. */
 export async function* taskLog(
   parts: LogParts,
-  query: LogAsked,
+  query: LogQuery,
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   let offset = query.offset ?? 0
@@ -122,7 +122,7 @@ export async function* taskLog(
     const task = get(parts.tables, 'homeTasks', taskKey(query.job, query.task))
     const job = get(parts.tables, 'jobs', query.job)
     if (!job) return
-    if (task && isHere(task)) {
+    if (task && hasResultsAtHome(task)) {
       yield* fromResults(parts.store, task, { stream: query.stream, offset })
       return
     }
@@ -147,7 +147,7 @@ export async function* taskLog(
 }
 
 /** Returns whether the task's output is among the results at the home. */
-export function isHere(task: HomeTask): boolean {
+export function hasResultsAtHome(task: HomeTask): boolean {
   return isFinished(task) && (task.report?.tree ?? '') !== ''
 }
 

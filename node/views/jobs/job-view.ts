@@ -13,9 +13,9 @@ import {
   type Ranges,
 } from '../../../protocol/base/ranges.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
-import { roundsKept } from '../../../protocol/machine/home/auction.ts'
-import type { Heard, JobOrders } from '../../../protocol/machine/model/control-records.ts'
-import { documentNow, type WishedJob } from '../../../protocol/machine/model/current-job.ts'
+import { roundsRetained } from '../../../protocol/machine/home/auction.ts'
+import type { RequestRecord, JobControl } from '../../../protocol/machine/model/control-records.ts'
+import { documentNow, type ConstrainedJob } from '../../../protocol/machine/model/current-job.ts'
 import type {
   Auction,
   AuctionEntry,
@@ -150,7 +150,7 @@ export function jobSummary(tables: Tables, job: Job): JobSummary {
 }
 
 /** Returns whether the job has finished and its note gives no reason beyond the task counts. */
-function noteRepeatsCounts({ state, cancelled }: Job, control: JobOrders | undefined): boolean {
+function noteRepeatsCounts({ state, cancelled }: Job, control: JobControl | undefined): boolean {
   if (state.kind !== 'ended' || state.how === 'failed' || state.how === 'expired') return false
   return !control?.missed?.tasks && (cancelled === 0 || !control?.words)
 }
@@ -183,7 +183,7 @@ export function isAllHeld(tables: Tables, job: Job): boolean {
   )
 }
 
-export function parkedWait({ wait, words: message }: JobOrders): Wait {
+export function parkedWait({ wait, words: message }: JobControl): Wait {
   return wait ?? { reason: legacyWaitReason(message) ?? 'dependency' }
 }
 
@@ -227,7 +227,7 @@ function noteOf(
     readonly failed: HomeTask | undefined
     readonly waitsFor: string
     readonly parkedFor: string
-    readonly missed: JobOrders['missed']
+    readonly missed: JobControl['missed']
   },
 ): string {
   if (job.state.kind === 'ended') {
@@ -296,7 +296,7 @@ function unreturnedOf(tables: Tables, { id, incomplete }: Job): Pick<JobDetail, 
   return unreturned ? { unreturned: { ...unreturned, task: known.task } } : {}
 }
 
-function ceilingsOf({ at_most: max = {} }: Pick<WishedJob, 'at_most'>): Pick<JobDetail, 'atMost'> {
+function ceilingsOf({ at_most: max = {} }: Pick<ConstrainedJob, 'at_most'>): Pick<JobDetail, 'atMost'> {
   const rows = Object.entries(max).map(([name, amount]) => [name, String(amount)])
   return rows.length === 0 ? {} : { atMost: Object.fromEntries(rows) as object }
 }
@@ -330,7 +330,7 @@ function streamsOf(
   return { dialect, array: array === 1, out, error, join: join === 1 }
 }
 
-function commandRow({ told: hosts, withJob: _, ...command }: Heard): AskedRow {
+function commandRow({ told: hosts, withJob: _, ...command }: RequestRecord): AskedRow {
   const sites = hosts.map(({ host: site, tasks: of, state, words: message }) => ({
     site,
     tasks: of,
@@ -404,8 +404,8 @@ function contractRow(tables: Tables, contract: HomeContract): ContractRow {
   }
 }
 
-export function whyAnswer(tables: Tables, job: Job): WhyResponse {
-  const newest = Array.from({ length: roundsKept }, (_, back) => job.round - back).reverse()
+export function whyResponse(tables: Tables, job: Job): WhyResponse {
+  const newest = Array.from({ length: roundsRetained }, (_, back) => job.round - back).reverse()
   const rounds = [...new Set([1, ...newest.filter((round) => round > 0)])]
     .flatMap((round) => get(tables, 'auctions', auctionKey(job.id, round)) ?? [])
     .map((auction) => whyRound(tables, job, auction))

@@ -4,7 +4,7 @@
 
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import { get } from '../../loop/tables.ts'
-import { isHere, peek, resultFile, type LogAsked, type LogParts } from './job-streams.ts'
+import { hasResultsAtHome, peek, resultFile, type LogQuery, type LogParts } from './job-streams.ts'
 
 /** Precision of the search. */
 const stepBytes = 256 * 1024
@@ -12,13 +12,13 @@ const stepBytes = 256 * 1024
 /** Returns an offset from which at most `last` bytes remain, or 0 if the host does not respond. */
 export async function lastOffset(
   parts: LogParts,
-  { job, task: number, stream }: Omit<LogAsked, 'follow' | 'offset'>,
+  { job, task: number, stream }: Omit<LogQuery, 'follow' | 'offset'>,
   last: number,
   signal: AbortSignal,
 ): Promise<number> {
   const task = get(parts.tables, 'homeTasks', taskKey(job, number))
   if (!task || task.state === 'waiting') return 0
-  if (isHere(task)) {
+  if (hasResultsAtHome(task)) {
     const file = await resultFile(parts.store, task, stream)
     return Math.max(0, (file?.sizeBytes ?? 0) - last)
   }
@@ -26,10 +26,10 @@ export async function lastOffset(
     const bytes = await peek(parts, task, { stream, offset }, signal)
     return bytes !== undefined && bytes.length > 0
   }
-  return beginOfLast(isWritten, last)
+  return findTailOffset(isWritten, last)
 }
 
-export async function beginOfLast(
+export async function findTailOffset(
   isWritten: (offset: number) => Promise<boolean>,
   last: number,
 ): Promise<number> {

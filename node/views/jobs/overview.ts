@@ -9,7 +9,7 @@ import type { Tables, Write } from '../../../protocol/base/tables.ts'
 import type { HomeTask, Job } from '../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import { get } from '../../loop/tables.ts'
-import { openKeptLists, type KeptLists } from './cached-lists.ts'
+import { openCachedLists, type CachedLists } from './cached-lists.ts'
 
 export type TaskState = HomeTask['state']
 export type TaskCounts = Readonly<Record<TaskState, number>>
@@ -46,7 +46,7 @@ interface Entry {
 }
 
 export interface Overview {
-  readonly lists: KeptLists
+  readonly lists: CachedLists
   /** Must be called before the writes are applied to the tables. */
   writing(writes: readonly Write[]): void
   countsOf(job: JobId): JobCounts
@@ -115,7 +115,7 @@ function isSameUse(old: HomeTask['report'], now: HomeTask['report']): boolean {
   )
 }
 
-export function isTelling({ state }: HomeTask): boolean {
+export function isFailedOrActive({ state }: HomeTask): boolean {
   return state !== 'waiting' && state !== 'done' && state !== 'cancelled'
 }
 
@@ -132,7 +132,7 @@ export function openOverview(tables: Tables, own: string): Overview {
   const order: Pick<Job, 'id' | 'submittedEpochMs'>[] = []
   const open = new Set<JobId>()
   const active = new Map<string, number>()
-  const lists = openKeptLists(tables)
+  const lists = openCachedLists(tables)
 
   const entryOf = (job: JobId): Entry => {
     let entry = entries.get(job)
@@ -156,7 +156,7 @@ export function openOverview(tables: Tables, own: string): Overview {
     entry.states[task.state] += by
     entry.records += by
     if (by === -1) entry.telling.delete(task.task)
-    else if (isTelling(task)) entry.telling.add(task.task)
+    else if (isFailedOrActive(task)) entry.telling.add(task.task)
     const shown = activeState(task)
     if (shown) {
       const key = `${shown}/${task.host === own ? 'home' : 'away'}`

@@ -7,7 +7,7 @@ import {
   formatDuration,
   parseDurationSeconds,
 } from '../../../protocol/base/units.ts'
-import type { WishedJob } from '../../../protocol/machine/model/current-job.ts'
+import type { ConstrainedJob } from '../../../protocol/machine/model/current-job.ts'
 import { constraintFields } from '../../../protocol/rules/jobs/constraints.ts'
 import type { JobChange } from '../../../protocol/rules/jobs/request.ts'
 import type { AgainResponse, DraftJob } from '../../http/api/drafts.ts'
@@ -15,12 +15,12 @@ import type { AgainResponse, DraftJob } from '../../http/api/drafts.ts'
 /** The script that `gridnode submit -- COMMAND` submits. */
 const commandScript = '#!/bin/sh\nexec "$@"\n'
 
-type Field = keyof WishedJob
+type Field = keyof ConstrainedJob
 
 const plainFields: readonly (readonly [
   option: string,
   field: Field,
-  text: (job: WishedJob) => string,
+  text: (job: ConstrainedJob) => string,
 ])[] = [
   ['name', 'name', ({ name }) => name],
   ['cores', 'cores', ({ cores }) => String(cores)],
@@ -79,15 +79,15 @@ const omittedFields: readonly (readonly [label: string, field: Field])[] = [
 const sizes: readonly Field[] = ['cores', 'memory_mib', 'gpus']
 
 /** Returns the owner's changes to a job. A value of 0 removes a constraint. */
-export function alteredIn(changed: JobChange): Partial<WishedJob> {
+export function alteredIn(changed: JobChange): Partial<ConstrainedJob> {
   return Object.fromEntries(
     Object.entries(changed).filter(([name, value]) => !(name in constraintFields) || value !== 0),
   )
 }
 
 /** @param scripted the job that the script alone would produce; undefined if it cannot be parsed */
-export function jobAgain(
-  job: WishedJob,
+export function resubmissionDraft(
+  job: ConstrainedJob,
   scripted: DraftJob | undefined,
 ): Omit<AgainResponse, 'inputs' | 'inputsGone'> {
   const fromScript = { ...scripted?.document, ...scripted?.wishes }
@@ -120,7 +120,7 @@ export function jobAgain(
     : { script: job.script, args, ...rest }
 }
 
-function isSet(value: WishedJob[Field]): boolean {
+function isSet(value: ConstrainedJob[Field]): boolean {
   return value !== undefined && !(Array.isArray(value) && value.length === 0)
 }
 

@@ -2,7 +2,7 @@
 // metrics.
 
 import type { Tables } from '../../../protocol/base/tables.ts'
-import { whyNoWorkTaken } from '../../../protocol/machine/host/refusals.ts'
+import { whyAutoDrained } from '../../../protocol/machine/host/refusals.ts'
 import type { CapacityRecord } from '../../../protocol/machine/model/tables.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 
@@ -12,13 +12,13 @@ export interface NoWork {
 }
 
 /** Returns the reason if the administrator has drained the running site. */
-export function drainedByHand(tables: Tables): NoWork | undefined {
+export function manualDrain(tables: Tables): NoWork | undefined {
   return get(tables, 'drained', 'own')
 }
 
 /** Returns the reason if the scheduler rejects every submission or provides no cores. */
 export function refusedWork(tables: Tables, now: number): NoWork | undefined {
-  return whyNoWorkTaken({ view: viewOf(tables), now }) ?? emptyFor(get(tables, 'capacity', 'own'))
+  return whyAutoDrained({ view: viewOf(tables), now }) ?? emptyFor(get(tables, 'capacity', 'own'))
 }
 
 function emptyFor(capacity: CapacityRecord | undefined): NoWork | undefined {

@@ -5,7 +5,7 @@ import type { AnsweredCall, CallOutcome } from '../../../protocol/machine/model/
 import type { BidsResponse, CallRow } from '../../http/api/bids.ts'
 import { viewOf } from '../../loop/tables.ts'
 
-export function bidsAnswer(
+export function bidsResponse(
   tables: Tables,
   { limit, home }: { readonly limit: number; readonly home: string | undefined },
 ): BidsResponse {

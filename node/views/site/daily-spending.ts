@@ -1,6 +1,6 @@
 // Computes a user's spending by day, and the part of it spent on failed tasks.
 
-import { lostOf } from '../../../protocol/accounting/failed-task-cost.ts'
+import { failedTaskCost } from '../../../protocol/accounting/failed-task-cost.ts'
 import { monthStart } from '../../../protocol/base/months.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import type { JobUsage } from '../../../protocol/machine/model/log-records.ts'
@@ -30,7 +30,7 @@ export function spentDays(
     const at = today - Math.floor((ran?.endedEpochMs ?? monthStart(month)) / dayMs)
     if (at < 0 || at >= daysShown) continue
     days[daysShown - 1 - at]! += amount
-    const part = lostOf({ tasks, failed, coreSeconds: core_s, failedSeconds: failed_s, amount })
+    const part = failedTaskCost({ tasks, failed, coreSeconds: core_s, failedSeconds: failed_s, amount })
     lost += part
     const row = jobs.get(job) ?? {
       job,

@@ -60,7 +60,7 @@ function localIdOf({ phase, detail }: HostTranche): string[] {
   return phase === 'running' && detail !== '' ? [detail] : []
 }
 
-export function guestsAnswer(tables: Tables, own: SiteName, limit: number): GuestsResponse {
+export function guestsResponse(tables: Tables, own: SiteName, limit: number): GuestsResponse {
   const all = guestsHere(tables, own)
   return { guests: all.slice(0, limit).map(({ row }) => row), total: all.length }
 }

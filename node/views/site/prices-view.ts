@@ -4,7 +4,7 @@ import type { SiteName } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { mulDivDown, type Microcredits } from '../../../protocol/base/units.ts'
 import { offsetAt } from '../../../protocol/rules/jobs/hours.ts'
-import { askedPrice, pricesOf, type ClusterOffer } from '../../../protocol/rules/market/offer.ts'
+import { currentPriceOf, pricesOf, type ClusterOffer } from '../../../protocol/rules/market/offer.ts'
 import {
   smallTask,
   zoneOf,
@@ -15,7 +15,7 @@ import type { PriceRowResponse, PricesResponse } from '../../http/api/prices.ts'
 import { get } from '../../loop/tables.ts'
 
 /** Returns undefined if no offer from the site is known. */
-export function pricesAnswer(
+export function pricesResponse(
   tables: Tables,
   own: SiteName,
   site: string,
@@ -88,8 +88,8 @@ function currentPrice(
   offer: ClusterOffer,
   own: SiteName,
   epochMs: number,
-): ReturnType<typeof askedPrice> {
-  return askedPrice(offer, { ...smallTask, home: offer.site === own ? '' : own }, epochMs)
+): ReturnType<typeof currentPriceOf> {
+  return currentPriceOf(offer, { ...smallTask, home: offer.site === own ? '' : own }, epochMs)
 }
 
 function times(rate: Microcredits, factorPermille: number): bigint {

@@ -4,7 +4,7 @@
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { rangesSize } from '../../../protocol/base/ranges.ts'
 import { draft, type Tables } from '../../../protocol/base/tables.ts'
-import { hasWaiting, inOrder, standings } from '../../../protocol/machine/home/users/queues.ts'
+import { hasWaiting, inOrder, jobPriorities } from '../../../protocol/machine/home/users/queues.ts'
 import { documentNow } from '../../../protocol/machine/model/current-job.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import type { CoreTables, Self } from '../../../protocol/machine/model/tables.ts'
@@ -22,7 +22,7 @@ export function queuePage(tables: Tables, self: Pick<Self, 'queues'>, now: numbe
   const turn = { view, self, now }
   const waiting = inOrder(turn, jobsWaiting(tables))
   const shown = waiting.slice(0, rowsMax)
-  const points = standings(turn, shown)
+  const points = jobPriorities(turn, shown)
   return {
     jobs: waiting.length,
     rows: shown.map((job) => {

@@ -4,7 +4,7 @@ import type { SiteName } from '../../../protocol/base/ids.ts'
 import { dealings, noDealings } from '../../../protocol/machine/home/reputation.ts'
 import type { PromisesRow } from '../../http/api/console.ts'
 
-export function promisesRows(reader: Parameters<typeof dealings>[0]): PromisesRow[] {
+export function reliabilityRows(reader: Parameters<typeof dealings>[0]): PromisesRow[] {
   const known = dealings(reader)
   return [...reader.view.entries('offers')]
     .map(([name]) => name as SiteName)

@@ -8,14 +8,14 @@ import { unshape } from '../../../protocol/base/shape.ts'
 import type { Tables, View } from '../../../protocol/base/tables.ts'
 import { formatCredits, formatDuration } from '../../../protocol/base/units.ts'
 import { isFrozen } from '../../../protocol/machine/ledger/evidence.ts'
-import { isThere, type Knowing } from '../../../protocol/machine/links/reach.ts'
+import { mayBeReachable, type LinkContext } from '../../../protocol/machine/links/reach.ts'
 import { awaitsOurClose, isRecovering } from '../../../protocol/machine/links/readiness.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { chargeFor } from '../../../protocol/rules/ledger/holds.ts'
 import { balanceOf, creditLimit, lastIssued } from '../../../protocol/rules/ledger/ledger.ts'
 import { parseStatement } from '../../../protocol/rules/ledger/statement.ts'
 import { account, ledgerHead } from '../../../protocol/rules/ledger/tables.ts'
-import type { KeptOffer } from '../../../protocol/rules/market/offer.ts'
+import type { StoredOffer } from '../../../protocol/rules/market/offer.ts'
 import type { EvidenceRow, OfferRow, PeerRow } from '../../http/api/jobs.ts'
 import type { LedgerEntryRow, LedgerSummary } from '../../http/api/ledger.ts'
 import { get, sorted, viewOf } from '../../loop/tables.ts'
@@ -24,8 +24,8 @@ import { askedCoreHour, priceRows } from './prices-view.ts'
 
 export function offerRow(
   tables: Tables,
-  self: Knowing['self'],
-  stored: KeptOffer,
+  self: LinkContext['self'],
+  stored: StoredOffer,
   now: number,
 ): OfferRow {
   const view = viewOf(tables)
@@ -37,7 +37,7 @@ export function offerRow(
   return {
     site: offer.site,
     own,
-    up: isThere({ view, self, now }, offer.site),
+    up: mayBeReachable({ view, self, now }, offer.site),
     ...(isFrozen(view, offer.site) && { frozen: true }),
     coresTotal: offer.cores_total,
     coresFree: offer.cores_free,
@@ -97,7 +97,7 @@ export function evidenceRows(tables: Tables): EvidenceRow[] {
  */
 export function peerRows(
   tables: Tables,
-  self: Knowing['self'],
+  self: LinkContext['self'],
   now: number,
   clockAheadMs: (site: SiteName) => number = () => 0,
 ): PeerRow[] {
@@ -119,7 +119,7 @@ export function peerRows(
         problemOf('claim', claims.get(site)) ??
         problemOf('clock', clockTrouble(clocks.get(site) ?? -clockAheadMs(site)))
       const acked = get(tables, 'delivery', site)?.acked ?? 0
-      const isReachable = isThere({ view, self, now }, site)
+      const isReachable = mayBeReachable({ view, self, now }, site)
       const departed = view.get('departed', site)?.kind
       const isClosed =
         departed !== undefined ||
@@ -251,7 +251,7 @@ export function entryRow(index: number, note: string): LedgerEntryRow {
  * Returns the members that, after `ledger recover`, have not yet returned the statements missing
  * from this ledger.
  */
-export function sitesToAsk(tables: Tables, self: SiteName): SiteName[] {
+export function sitesPendingRecovery(tables: Tables, self: SiteName): SiteName[] {
   return sorted(tables, 'members')
     .map(([name]) => name as SiteName)
     .filter((name) => name !== self && isRecovering(viewOf(tables), name))

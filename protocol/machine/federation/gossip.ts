@@ -23,7 +23,7 @@ export type GossipJudgement =
     }
   | { readonly verdict: 'ignore' | 'reject' }
 
-export interface Heard {
+export interface GossipMessage {
   readonly topic: GossipTopic
   /** The author, as authenticated by the signature of the gossip message. */
   readonly from: SiteName
@@ -31,13 +31,13 @@ export interface Heard {
   readonly nowEpochMs: number
 }
 
-export function judgeGossip(view: View<CoreTables>, self: Self, message: Heard): GossipJudgement {
+export function judgeGossip(view: View<CoreTables>, self: Self, message: GossipMessage): GossipJudgement {
   return message.topic === 'offers'
     ? judgeOffer(view, self, message)
     : judgeCall(view, self, message)
 }
 
-function judgeOffer(view: View<CoreTables>, self: Self, message: Heard): GossipJudgement {
+function judgeOffer(view: View<CoreTables>, self: Self, message: GossipMessage): GossipJudgement {
   const considered = considerOffer(message.note, offerContext(view, self, message.nowEpochMs))
   if (considered.ok) {
     const kept = considered.value
@@ -56,7 +56,7 @@ function judgeOffer(view: View<CoreTables>, self: Self, message: Heard): GossipJ
   }
 }
 
-function judgeCall(view: View<CoreTables>, self: Self, message: Heard): GossipJudgement {
+function judgeCall(view: View<CoreTables>, self: Self, message: GossipMessage): GossipJudgement {
   const { from, note } = message
   const verifier = verifierOf(view, from)
   if (!verifier) return { verdict: 'ignore' }
@@ -70,7 +70,7 @@ function judgeCall(view: View<CoreTables>, self: Self, message: Heard): GossipJu
 function judgeUnreadable(
   view: View<CoreTables>,
   self: Self,
-  { topic, from, note }: Heard,
+  { topic, from, note }: GossipMessage,
 ): GossipJudgement {
   const [kind, author] = topic === 'offers' ? ['offer', 'site'] : ['announce', 'home']
   const verifier = verifierOf(view, from)

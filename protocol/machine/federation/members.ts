@@ -13,7 +13,7 @@ import {
   type LedgerTables,
 } from '../../rules/ledger/ledger.ts'
 import {
-  encodeJoinAnswer,
+  encodeJoinResponse,
   readAddresses,
   readJoinRequest,
   secretHashOf,
@@ -22,7 +22,7 @@ import {
 import { parseStatement } from '../../rules/ledger/statement.ts'
 import { openHead, publicKey } from '../../rules/ledger/tables.ts'
 import { isRetired, noteSources } from '../ledger/credit-limits.ts'
-import { askCounter, grantCredit, onPeerUp as deliverOnUp } from '../ledger/delivery.ts'
+import { requestCounter, grantCredit, onPeerUp as deliverOnUp } from '../ledger/delivery.ts'
 import { onOldStatement } from '../ledger/evidence-search.ts'
 import {
   hasUnissuedEvidence,
@@ -31,7 +31,7 @@ import {
   sendEvidenceKnown,
 } from '../ledger/evidence.ts'
 import { visitWitness } from '../ledger/head-visits.ts'
-import { askHead, isChallenged, passHeads } from '../ledger/heads.ts'
+import { requestHead, isChallenged, sendHeads } from '../ledger/heads.ts'
 import {
   answerSummary,
   enterRoster,
@@ -61,7 +61,7 @@ import type { MessageOf } from '../model/messages.ts'
 import type { MemberRecord } from '../model/tables.ts'
 import { answer, change, count, send, setTimer, type Turn } from '../model/turn.ts'
 import { charterDigest, sendCharter } from './charter.ts'
-import { forgetOffers } from './offers.ts'
+import { evictOffers } from './offers.ts'
 
 const exchangeMs = 15_000
 /** A message with more members than this is a catch-up for one site and is not forwarded. */
@@ -93,13 +93,13 @@ export function onPeerUp(turn: Turn, site: SiteName): void {
   // Non-neighbors link for a specific purpose and synchronize with their own neighbors.
   if (isNear(turn, site)) {
     // This comes first: a stale database must be detected before it issues any statement.
-    askHead(turn, site)
+    requestHead(turn, site)
     const links = [...turn.view.entries('links')].length
     sendSummary(turn, site, links <= fullSyncLinks ? everySite : pageOf(turn.view, links))
     sendEvidenceKnown(turn, site)
   } else {
-    passHeads(turn, site)
-    if (isChallenged(turn, site)) askHead(turn, site)
+    sendHeads(turn, site)
+    if (isChallenged(turn, site)) requestHead(turn, site)
   }
   // The configuration may have changed since the peer's counter was received.
   if (turn.view.get('heardPeers', site)) grantCredit(turn, site)
@@ -117,7 +117,7 @@ export function onExchange(turn: Turn): void {
   setTimer(turn, 'exchange/', turn.now + exchangeMs)
   const round = Math.floor(turn.now / exchangeMs)
   const page = pageOf(turn.view, round)
-  forgetOffers(turn, page)
+  evictOffers(turn, page)
   reachOpen(turn)
   seekClosers(turn, page)
   visitWitness(turn, round)
@@ -129,10 +129,10 @@ export function onExchange(turn: Turn): void {
   turn.view.put('exchanged', 'last', next)
   sendSummary(turn, next, page)
   sendEvidenceKnown(turn, next)
-  askHead(turn, next)
-  passHeads(turn, next)
+  requestHead(turn, next)
+  sendHeads(turn, next)
   // [DELIVER-3] The peer's counter may have been lost, and no work starts without it.
-  if (!turn.view.get('heardPeers', next)) askCounter(turn, next)
+  if (!turn.view.get('heardPeers', next)) requestCounter(turn, next)
 }
 
 function sendSummary(turn: Turn, to: SiteName, page: Page): void {
@@ -364,7 +364,7 @@ function admit(turn: Turn, request: JoinRequest): Answer {
   change(turn, 'invites', secretHash, { usedBy: site })
   const federation = view.get('federationNote', 'own') ?? ''
   const members = membersForNewcomer(turn, site)
-  return { kind: 'joined', encoded: encodeJoinAnswer({ federation, members }) }
+  return { kind: 'joined', encoded: encodeJoinResponse({ federation, members }) }
 }
 
 /**

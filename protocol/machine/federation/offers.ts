@@ -14,12 +14,12 @@ import {
   considerOffer,
   sealOffer,
   type ClusterOffer,
-  type KeptOffer,
+  type StoredOffer,
   type OfferContext,
   type OfferRefusal,
 } from '../../rules/market/offer.ts'
 import { offeredList, priceEnds, smallTask } from '../../rules/market/prices.ts'
-import { askForOffer, offeredFactor, programFactor } from '../host/bidder.ts'
+import { queryOfferPrice, offeredFactor, programFactor } from '../host/bidder.ts'
 import { committed, coresLeft, gpusLeft, isDraining, memoryLeft } from '../host/capacity.ts'
 import { postedPrices, pricesNow, publicPrices } from '../host/prices.ts'
 import { namesOn, rosterOf, verifierOf, type Page } from '../links/directory.ts'
@@ -29,9 +29,9 @@ import { whyUnisolated } from '../model/isolation.ts'
 import type {
   CapacityRecord,
   CoreTables,
-  OwnFigures,
+  LocalCapacity,
   Pace,
-  QueueFigures,
+  QueueCapacityRecord,
   Self,
 } from '../model/tables.ts'
 import { change, count, setTimer, type Turn } from '../model/turn.ts'
@@ -60,7 +60,7 @@ export function offerContext(view: View<CoreTables>, self: Self, nowEpochMs: num
 export function refreshOffer(turn: Turn): boolean {
   const { view, now } = turn
   if (isQuarantined(turn)) return false
-  askForOffer(turn)
+  queryOfferPrice(turn)
   const drafted = draftOffer(turn)
   if (!drafted) return false
   const last = view.get('offerState', 'own')
@@ -84,7 +84,7 @@ export function refreshOffer(turn: Turn): boolean {
   const note = noteOf(turn, offer)
   view.put('offerSequence', 'own', sequence)
   view.put('offerState', 'own', { publishedEpochMs: now, digest, pace })
-  const hasGrown = keepOffer(turn, note)
+  const hasGrown = storeOffer(turn, note)
   turn.effects.push({ kind: 'publishOffer', note })
   setTimer(turn, 'offer/own', Math.min(hourMs, now + pace.heartbeatMs))
   return hasGrown || grows
@@ -173,7 +173,7 @@ function draftOffer(turn: Turn): ClusterOffer | undefined {
 }
 
 /** Returns the capacity available to local jobs. */
-function localCapacity(turn: Turn, capacity: CapacityRecord): OwnFigures {
+function localCapacity(turn: Turn, capacity: CapacityRecord): LocalCapacity {
   return {
     cores_total: capacity.coresTotal,
     cores_free: Math.max(0, coresLeft(turn)),
@@ -184,8 +184,8 @@ function localCapacity(turn: Turn, capacity: CapacityRecord): OwnFigures {
 }
 
 /** Adds the queues that the price list reserves for guest jobs. */
-function withQueues(own: OwnFigures, { queues = [] }: CapacityRecord): OwnFigures {
-  const max = (value: number, of: (queue: QueueFigures) => number): number =>
+function withQueues(own: LocalCapacity, { queues = [] }: CapacityRecord): LocalCapacity {
+  const max = (value: number, of: (queue: QueueCapacityRecord) => number): number =>
     Math.max(value, ...queues.map(of))
   return {
     cores_total: max(own.cores_total, (queue) => queue.coresTotal),
@@ -205,7 +205,7 @@ function withQueues(own: OwnFigures, { queues = [] }: CapacityRecord): OwnFigure
 function guestCapacity(
   turn: Turn,
   capacity: CapacityRecord,
-): OwnFigures & Pick<ClusterOffer, 'guests'> {
+): LocalCapacity & Pick<ClusterOffer, 'guests'> {
   const own = withQueues(localCapacity(turn, capacity), capacity)
   const {
     self: { guests: rules },
@@ -288,9 +288,9 @@ function attributesOf(turn: Turn, { more }: CapacityRecord): ClusterOffer['attri
  * Stores an offer if it is authentic and newer, and otherwise increments a counter. Returns true if
  * it has more free cores than the previous offer.
  */
-export function keepOffer(turn: Turn, note: string): boolean {
+export function storeOffer(turn: Turn, note: string): boolean {
   const considered = considerOffer(note, offerContext(turn.view, turn.self, turn.now))
-  if (considered.ok) return keepJudged(turn, considered.value)
+  if (considered.ok) return storeVerifiedOffer(turn, considered.value)
   count(turn, `offer_${considered.refusal.reason}`)
   return false
 }
@@ -299,7 +299,7 @@ export function keepOffer(turn: Turn, note: string): boolean {
  * Like `storeOffer`, but for an offer that is already verified, as gossip is before it is
  * forwarded. Offers are not persisted.
  */
-export function keepJudged(turn: Turn, cached: KeptOffer): boolean {
+export function storeVerifiedOffer(turn: Turn, cached: StoredOffer): boolean {
   const { offer } = cached
   const known = turn.view.get('offers', offer.site)
   if (known && known.offer.sequence >= offer.sequence) {
@@ -323,7 +323,7 @@ function rememberAddresses(turn: Turn, offer: ClusterOffer): void {
 }
 
 /** Evicts the expired offers of one page. This only frees memory: expired offers are never used. */
-export function forgetOffers({ view, now }: Turn, page: Page): void {
+export function evictOffers({ view, now }: Turn, page: Page): void {
   for (const site of namesOn(view, page)) {
     const cached = view.get('offers', site)
     if (cached && cached.expiresEpochMs <= now) view.remove('offers', site)

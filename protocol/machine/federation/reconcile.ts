@@ -5,7 +5,7 @@ import { compareBytes, trancheIdOf, type Sid, type SiteName } from '../../base/i
 import { agrees, directionOf, pairState } from '../../rules/ledger/pairs.ts'
 import type { StatementOf } from '../../rules/ledger/statement.ts'
 import { directionKey } from '../../rules/ledger/tables.ts'
-import { keepOutcomes } from '../home/claims.ts'
+import { saveOutcomes } from '../home/claims.ts'
 import { endUnusedHold } from '../host/claims.ts'
 import { issue } from '../ledger/delivery.ts'
 import {
@@ -40,7 +40,7 @@ export function onReconcileDue(turn: Turn, peer: SiteName): void {
   // If the peer is unreachable, its reconnection restarts this check.
   if (!(isSettled ? isUp(turn, peer) : reach(turn, peer)) || whyNoWorkWith(turn, peer)) return
   endOrphanedHolds(turn, peer)
-  keepOutcomes(turn, peer)
+  saveOutcomes(turn, peer)
   if (isSettled) return
   const isFull = endedHolds(turn, peer) > endedMax
   const isQuiet = issued === record.seenIssued && received === record.seenReceived
@@ -80,7 +80,7 @@ export function onOffer(turn: Turn, from: SiteName, sid: Sid): void {
   const proposal = view.get('ledgerProposals', sid)
   if (proposal?.kind !== 'reconcile') return
   if (!agrees(view, sid, proposal)) return count(turn, 'reconcile_differs')
-  keepOutcomes(turn, from)
+  saveOutcomes(turn, from)
   const issued = issue(turn, { kind: 'reconcile', to: from, side: 'agree', reconcile: sid })
   if (issued.ok) agreed(turn, from)
   else count(turn, `reconcile_refused_${issued.refusal.reason}`)

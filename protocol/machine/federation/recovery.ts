@@ -19,17 +19,17 @@ import { acceptIfDue } from '../home/claims.ts'
 import { claimIfDue, endUnusedHold } from '../host/claims.ts'
 import {
   acknowledge,
-  askCounter,
+  requestCounter,
   grantCredit,
   issue,
   issueUnchecked,
   onStatements,
-  takeStatement,
+  receiveNote,
   type CopyState,
 } from '../ledger/delivery.ts'
-import { countingMoney } from '../ledger/usage-months.ts'
+import { countingTransfers } from '../ledger/usage-months.ts'
 import { isQuarantined, quarantine } from '../links/quarantine.ts'
-import { isRecovering, noteHeard } from '../links/readiness.ts'
+import { isRecovering, noteCounterReceived } from '../links/readiness.ts'
 import type { MessageOf } from '../model/messages.ts'
 import { change, count, isUp, send, setTimer, type Turn } from '../model/turn.ts'
 import { sendOwnMember } from './members.ts'
@@ -106,7 +106,7 @@ export function continueRecovery(turn: Turn, peer: SiteName): void {
 export function onRetry(turn: Turn, peer: SiteName): void {
   continueRecovery(turn, peer)
   // The peer claimed to have more statements but sent none, so request its counter again.
-  if (!isQuarantined(turn) && !turn.view.get('heardPeers', peer)) askCounter(turn, peer)
+  if (!isQuarantined(turn) && !turn.view.get('heardPeers', peer)) requestCounter(turn, peer)
 }
 
 /** Delegates the response to the daemon, because the Merkle log is not in memory. */
@@ -203,7 +203,7 @@ function restoreStatements(
 }
 
 function restore(turn: Turn, peer: SiteName, note: string): Outcome<Received, LedgerRefusal> {
-  return countingMoney(turn, (view) => restoreStatement(view, turn.self.site, peer, note))
+  return countingTransfers(turn, (view) => restoreStatement(view, turn.self.site, peer, note))
 }
 
 /**
@@ -243,7 +243,7 @@ function onPeerHistory(
   if (view.get('histories', from)) view.remove('histories', from)
   // Replies to lost local statements must not be logged before those statements.
   if (!view.get('heardPeers', from)) return
-  for (const note of message.received) if (!takeStatement(turn, from, note, react)) break
+  for (const note of message.received) if (!receiveNote(turn, from, note, react)) break
   if (message.received.length > 0) turn.toDeliver.add(from)
 }
 
@@ -306,9 +306,9 @@ function beginSequence(turn: Turn, peer: SiteName): void {
   const isFresh = n <= 1
   if (n === 0 || !isFresh) restartDelivery(turn, peer, n)
   if (isFresh && !isQuarantined(turn)) {
-    noteHeard(turn, peer)
+    noteCounterReceived(turn, peer)
     change(turn, 'links', peer, { heard: true })
-  } else askCounter(turn, peer)
+  } else requestCounter(turn, peer)
   for (const table of ['histories', 'troubles'] as const) {
     if (view.get(table, peer)) view.remove(table, peer)
   }

@@ -81,7 +81,7 @@ function peersOf(view: View<CoreTables>): SiteName[] {
  * Logs a genesis or key rotation of this site: either the next one, or one that this database has
  * lost. A statement that is already logged has no effect.
  */
-export function takeRenewal(
+export function logRenewal(
   view: View<CoreTables>,
   note: string,
 ): Outcome<{ readonly epoch: number }, LedgerRefusal> {

@@ -9,7 +9,7 @@ import { projectKey } from '../../rules/jobs/users/project-name.ts'
 import { nextSlice } from '../../rules/jobs/users/slices.ts'
 import { slicesOf } from '../home/users/allocations.ts'
 import { allowanceFor } from '../home/users/allowances.ts'
-import { isOfPresentEpoch } from '../links/epoch-start.ts'
+import { isOfCurrentEpoch } from '../links/epoch-start.ts'
 import type { EventOf } from '../model/events.ts'
 import { answer, type Turn } from '../model/turn.ts'
 import { onGrantRequested } from './charter.ts'
@@ -31,7 +31,7 @@ export function onSliceRequested(turn: Turn, event: EventOf<'sliceRequested'>): 
         // A restored home may be unable to spend its last slice, so it is exempt from the hourly
         // wait.
         slices: slicesOf(view, { authority: self.site, project }).filter(
-          (one) => one.grantee !== grantee || isOfPresentEpoch(view, one),
+          (one) => one.grantee !== grantee || isOfCurrentEpoch(view, one),
         ),
         used: own.standing.spent + own.standing.held,
         grantee,

@@ -10,12 +10,12 @@ import { compileRequirement } from '../../rules/jobs/requirements.ts'
 import { documentNow } from '../model/current-job.ts'
 import type { Job } from '../model/home-records.ts'
 import { setTimer, type Turn } from '../model/turn.ts'
-import { wrongConstraints } from './constraints.ts'
+import { checkConstraints } from './constraints.ts'
 import { tooLate } from './deadlines.ts'
 import { inheritAgain } from './inherited-inputs.ts'
 import { changeJob, closeContract, documentOf, openContracts, unplaced } from './records.ts'
 import { countQueues, queueRefusal } from './users/queues.ts'
-import { registerWithParents, wakeLine, wrongWait } from './waiting.ts'
+import { registerWithParents, wakeSingleton, checkWait } from './waiting.ts'
 
 interface Refused {
   readonly reason: 'state' | 'malformed'
@@ -52,7 +52,7 @@ export function alter(
   if (constraint.name !== undefined) changeJob(turn, job.id, { name: constraint.name })
   if (waitsAgain) inheritAgain(turn, job.id)
   registerWithParents(turn, job.id, documentOf(turn, job.id))
-  if (constraint.name !== undefined) wakeLine(turn, before)
+  if (constraint.name !== undefined) wakeSingleton(turn, before)
   if (constraint.queue !== undefined) countQueues(turn)
   const changesTerms =
     constraint.walltime_seconds !== undefined ||
@@ -122,11 +122,11 @@ function checkChange(turn: Turn, job: Job, constraint: JobChange): Refused | und
       ? tooLate(turn, { ...documentOf(turn, job.id), ...constraint })
       : undefined
   if (late !== undefined) return { reason: 'state', detail: late }
-  const unfitConstraint = wrongConstraints(turn, constraint)
+  const unfitConstraint = checkConstraints(turn, constraint)
   if (unfitConstraint !== undefined) return { reason: 'malformed', detail: unfitConstraint }
   const { tasks } = documentOf(turn, job.id)
   const after = constraint.after ?? []
-  const wait = wrongWait(turn, {
+  const wait = checkWait(turn, {
     tasks,
     after,
     ...(constraint.begin_ms !== undefined && { begin_ms: constraint.begin_ms }),

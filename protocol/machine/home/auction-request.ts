@@ -4,14 +4,14 @@
 import type { SiteName } from '../../base/ids.ts'
 import { rangesSize } from '../../base/ranges.ts'
 import type { Microcredits } from '../../base/units.ts'
-import type { WishedJob } from '../model/current-job.ts'
+import type { ConstrainedJob } from '../model/current-job.ts'
 import type { Job } from '../model/home-records.ts'
 import type { Turn } from '../model/turn.ts'
 import { inputBytes } from './inherited-inputs.ts'
 import { budgetLeft, documentOf, openContracts } from './records.ts'
 
 export interface AuctionRequest {
-  readonly document: WishedJob
+  readonly document: ConstrainedJob
   readonly tasks: number
   readonly inputsBytes: number
   readonly budgetLeft: Microcredits

@@ -9,7 +9,7 @@ import { rangesSize } from '../../base/ranges.ts'
 import { zeroMicrocredits, type Microcredits } from '../../base/units.ts'
 import { configuredName } from '../../rules/jobs/users/project-name.ts'
 import { allot, rankBids, type RankedBid } from '../../rules/market/award.ts'
-import { readBidAnswer } from '../../rules/market/bid.ts'
+import { readBidResponse } from '../../rules/market/bid.ts'
 import { termsFor } from '../../rules/market/contract.ts'
 import { issue, outboxFull } from '../ledger/delivery.ts'
 import { isFrozen } from '../ledger/evidence.ts'
@@ -22,11 +22,11 @@ import { change, count, send, sendBehind, setTimer, type Turn } from '../model/t
 import { auctionRequestFor } from './auction-request.ts'
 import { inTimeFirst, withinConstraints } from './constraints.ts'
 import { whyIdle } from './idle-round.ts'
-import { followsPlan, wantsPlan, wholePlan } from './job-plan.ts'
+import { followsPlan, wantsPlan, completePlan } from './job-plan.ts'
 import { bidEntry } from './prices/bid-entry.ts'
 import { ownPrice } from './prices/local-price.ts'
 import { cheapestTask, offersUnpaid } from './prices/unfunded-task.ts'
-import { giveUpQuotes, onQuoteAnswer, sendWaitingQuotes } from './quotes.ts'
+import { abandonQuotes, onQuoteResponse, sendWaitingQuotes } from './quotes.ts'
 import {
   atOnceLeft,
   budgetLeft,
@@ -37,12 +37,12 @@ import {
 } from './records.ts'
 import { withoutRefusers } from './refusals.ts'
 import { callFor, isRuledOut, rankOf, shortlist, type Entries } from './shortlist.ts'
-import { hasAllSites, ofFewSites } from './site-limit.ts'
+import { hasAllSites, withinSiteLimit } from './site-limit.ts'
 import { commitTasks } from './tranches.ts'
 import { whyNoAllowance } from './users/allowances.ts'
 
 /** Number of rounds retained: the first and the latest three. */
-export const roundsKept = 4
+export const roundsRetained = 4
 
 export function openAuction(turn: Turn, id: JobId): void {
   const job = turn.view.get('jobs', id)
@@ -126,8 +126,8 @@ function waitsForLinks(
 }
 
 /** Drops the queued calls for a site that cannot be reached. */
-export function giveUpCalls(turn: Turn, site: SiteName): void {
-  giveUpQuotes(turn, site)
+export function abandonCalls(turn: Turn, site: SiteName): void {
+  abandonQuotes(turn, site)
   for (const { key, auction } of takeQueuedCalls(turn, site)) {
     const detail = 'connection failed'
     setEntry(turn, key, site, { kind: 'unfit', reason: 'unreachable', detail })
@@ -151,7 +151,7 @@ function takeQueuedCalls(
 }
 
 function dropOldRound(turn: Turn, job: Job): void {
-  const old = job.round + 1 - roundsKept
+  const old = job.round + 1 - roundsRetained
   if (old <= 1) return
   const key = auctionKey(job.id, old)
   const auction = turn.view.get('auctions', key)
@@ -159,15 +159,15 @@ function dropOldRound(turn: Turn, job: Job): void {
   turn.view.remove('auctions', key)
 }
 
-export function onAnswer(turn: Turn, from: SiteName, message: MessageOf<'answer'>): void {
+export function onBidResponse(turn: Turn, from: SiteName, message: MessageOf<'answer'>): void {
   const { view, self } = turn
   const verifier = verifierOf(view, from)
   const read =
-    verifier && readBidAnswer(message.note, { federation: self.federation, from, verifier })
+    verifier && readBidResponse(message.note, { federation: self.federation, from, verifier })
   if (!read?.ok) return count(turn, 'answer_malformed')
   const response = read.value
   const quote = view.get('quotes', response.auction)
-  if (quote) return onQuoteAnswer(turn, quote, response, message)
+  if (quote) return onQuoteResponse(turn, quote, response, message)
   const key = view.get('auctionKeys', response.auction)
   const auction = key === undefined ? undefined : view.get('auctions', key)
   if (!key || !auction || !wasCalled(turn, auction, from) || isFrozen(turn.view, from)) {
@@ -238,7 +238,7 @@ export function closeAuction(turn: Turn, id: string): void {
   const job = turn.view.get('jobs', auction.job)
   if (!job) return
   const awarded = job.state.kind === 'open' ? award(turn, key, job) : 0
-  if (awarded === 0) tellLosers(turn, key)
+  if (awarded === 0) notifyLosers(turn, key)
   const open = turn.view.get('auctions', key)!
   const idleRounds = awarded > 0 ? job.idleRounds : job.idleRounds + 1
   const unpaid = awarded > 0 ? undefined : whyUnpaid(turn, job)
@@ -284,7 +284,7 @@ function callByGossip(turn: Turn, key: string, auction: Auction): boolean {
 }
 
 /** Notifies the losing bidders, so that they free their reserved slots. */
-export function tellLosers(turn: Turn, key: string): void {
+export function notifyLosers(turn: Turn, key: string): void {
   const auction = turn.view.get('auctions', key)
   if (!auction || auction.told || auction.closedEpochMs === 0) return
   change(turn, 'auctions', key, { told: true })
@@ -352,9 +352,9 @@ function award(turn: Turn, key: string, job: Job): number {
   const all = inTimeFirst(turn, document, rankBids(document.policy, able))
   const tasks = Math.min(rangesSize(job.waiting), atOnceLeft(turn, job))
   const plan = wantsPlan(turn, job)
-    ? wholePlan(turn, job, turn.view.get('auctions', key)!.entries)
+    ? completePlan(turn, job, turn.view.get('auctions', key)!.entries)
     : undefined
-  const ranked = plan ? all : ofFewSites(turn, job, all)
+  const ranked = plan ? all : withinSiteLimit(turn, job, all)
   const shares = plan ?? allot(ranked, tasks, budgetLeft(turn, job))
   const allotments = new Map(shares.map((one) => [one.host, one.tasks]))
   let placed = 0

@@ -14,8 +14,8 @@ import {
   addUsage,
   chargeable,
   isWithin,
-  leastUsage,
-  mostUsage,
+  minUsage,
+  maxUsage,
   usageSoFar,
   type TaskReport,
   type UsageTotal,
@@ -102,8 +102,8 @@ function acceptInterim(turn: Turn, tranche: HomeTranche, { hold, claim }: Claime
   if (!issued.ok) return count(turn, `accept_refused_${issued.refusal.reason}`)
   count(turn, 'interim_accepted')
   const now = turn.view.get('homeTranches', tranche.id) ?? tranche
-  const paid = isSupported ? hold.used : leastUsage(hold.used, supported)
-  const accepted = mostUsage(now.accepted, paid)
+  const paid = isSupported ? hold.used : minUsage(hold.used, supported)
+  const accepted = maxUsage(now.accepted, paid)
   change(turn, 'homeTranches', tranche.id, { accepted })
 }
 
@@ -131,7 +131,7 @@ function reportedSoFar(turn: Turn, tranche: HomeTranche, hold: HoldRecord): Usag
 /** [TRANCHE-3] [TRANCHE-9] Accepts a final claim. Disputed claims are left to the operators. */
 function acceptFinal(turn: Turn, tranche: HomeTranche, { hold, claim }: Claimed): void {
   if (hold.disputed !== '') return noteTrouble(turn, tranche, '')
-  const limit = mostUsage(tranche.reported, tranche.accepted)
+  const limit = maxUsage(tranche.reported, tranche.accepted)
   const worth = chargeFor(turn.view, hold, tranche.reported)
   const isLowered = hold.asks < claim.amount && hold.asks <= larger(worth, hold.accepted)
   const isSupported = isWithin(hold.used, limit) || isLowered
@@ -189,7 +189,7 @@ function endOf(turn: Turn, tranche: HomeTranche): HomeTranche['ended'] {
 }
 
 /** Copies hold outcomes before the ledger evicts them, for tranches that still await results. */
-export function keepOutcomes(turn: Turn, host: SiteName): void {
+export function saveOutcomes(turn: Turn, host: SiteName): void {
   for (const [id, tranche] of Array.from(turn.view.entries('homeTranches'))) {
     if (tranche.host !== host || tranche.state.kind === 'settled' || tranche.hold === '') continue
     const ended = endOf(turn, tranche)

@@ -8,18 +8,18 @@ import type { JobChange } from '../../rules/jobs/request.ts'
 import type { RankedBid } from '../../rules/market/award.ts'
 import type { Bid } from '../../rules/market/bid.ts'
 import {
-  roomInTime,
+  capacityInTime,
   runMs,
   timesOf,
-  type TimedRoom,
+  type TimedCapacity,
   type Times,
 } from '../../rules/market/deadlines.ts'
 import { pricesOf } from '../../rules/market/offer.ts'
-import { askedBy, tooExpensive } from '../../rules/market/price-limits.ts'
+import { bidPricesOf, tooExpensive } from '../../rules/market/price-limits.ts'
 import { pricedTask, rowFor } from '../../rules/market/prices.ts'
 import { noMemberText } from '../links/directory.ts'
-import { noOrders } from '../model/control-records.ts'
-import type { WishedJob } from '../model/current-job.ts'
+import { emptyJobControl } from '../model/control-records.ts'
+import type { ConstrainedJob } from '../model/current-job.ts'
 import type { EventOf } from '../model/events.ts'
 import type { Turn } from '../model/turn.ts'
 import { strictTimes } from './deadlines.ts'
@@ -37,14 +37,14 @@ const submitFields: ReadonlySet<string> = new Set([
 /**
  * [JOB-13] Returns why these constraints cannot accompany a submission, or undefined if they can.
  */
-export function wrongWithJob(turn: Turn, change: JobChange): string | undefined {
+export function checkSubmitConstraints(turn: Turn, change: JobChange): string | undefined {
   const other = Object.keys(change).find((name) => !submitFields.has(name))
-  if (other === undefined) return wrongConstraints(turn, change)
+  if (other === undefined) return checkConstraints(turn, change)
   return `${other} must be set in the signed job; a submission can add only ${[...submitFields].join(', ')}`
 }
 
 /** Returns why these constraints are invalid, or undefined if they are valid. */
-export function wrongConstraints({ view, self, now }: Turn, change: JobChange): string | undefined {
+export function checkConstraints({ view, self, now }: Turn, change: JobChange): string | undefined {
   for (const site of change.sites ?? []) {
     if (site !== self.site && !view.get('members', site)) return noMemberText(view, site)
   }
@@ -59,11 +59,11 @@ export function wrongConstraints({ view, self, now }: Turn, change: JobChange): 
 }
 
 /** Stores the constraints before the first round. An `alter` is recorded as a completed request. */
-export function takeConstraints(turn: Turn, { job, alter, usual }: EventOf<'jobSubmitted'>): void {
+export function storeConstraints(turn: Turn, { job, alter, usual }: EventOf<'jobSubmitted'>): void {
   const changed = { ...usual, ...alter?.change }
   if (!alter && Object.keys(changed).length === 0) return
   turn.view.put('jobOrders', job.id, {
-    ...noOrders,
+    ...emptyJobControl,
     ready: job.tasks,
     changed,
     heard: !alter
@@ -97,7 +97,7 @@ export function withinTerms(
     document,
     times,
   }: {
-    readonly document: WishedJob
+    readonly document: ConstrainedJob
     readonly times: Times | undefined
   },
   { bid }: BidEntry,
@@ -105,7 +105,7 @@ export function withinTerms(
   const expensive = whyTooExpensive(turn, document, bid)
   if (expensive !== undefined) return { bid, leftOut: { reason: 'too_dear', detail: expensive } }
   if (!times) return { bid }
-  const { slots, queueSlots } = roomInTime(times, slotsOf(bid), turn.now)
+  const { slots, queueSlots } = capacityInTime(times, slotsOf(bid), turn.now)
   if (slots + queueSlots > 0) return { bid: { ...bid, slots, queue_slots: queueSlots } }
   const startMs = turn.now + (bid.slots > 0 ? 0 : bid.queue_seconds * 1_000)
   const doneMs = startMs + runMs(times.walltimeSeconds, bid.speed_permille)
@@ -116,7 +116,7 @@ export function withinTerms(
   return { bid, leftOut: { reason: 'too_late', detail } }
 }
 
-function slotsOf(bid: Bid): TimedRoom {
+function slotsOf(bid: Bid): TimedCapacity {
   return {
     slots: bid.slots,
     queueSlots: bid.queue_slots,
@@ -128,20 +128,20 @@ function slotsOf(bid: Bid): TimedRoom {
 /** [AWARD-6] For jobs that run even when late, ranks sites that can meet the deadline first. */
 export function inTimeFirst(
   turn: Turn,
-  document: WishedJob,
+  document: ConstrainedJob,
   ranked: readonly RankedBid[],
 ): readonly RankedBid[] {
   const times = document.late === 'finish' ? timesOf(document) : undefined
   if (!times) return ranked
   const isInTime = ({ bid }: RankedBid): boolean => {
-    const { slots, queueSlots } = roomInTime(times, slotsOf(bid), turn.now)
+    const { slots, queueSlots } = capacityInTime(times, slotsOf(bid), turn.now)
     return slots + queueSlots > 0
   }
   return [...ranked.filter(isInTime), ...ranked.filter((one) => !isInTime(one))]
 }
 
 /** [AWARD-7] Describes how the bid exceeds a price limit of the job, or returns undefined. */
-export function whyTooExpensive(turn: Turn, document: WishedJob, bid: Bid): string | undefined {
+export function whyTooExpensive(turn: Turn, document: ConstrainedJob, bid: Bid): string | undefined {
   const { view, self, now } = turn
   const tariff = view.get('ledgerTariffs', bid.tariff)
   // Price limits do not apply to the home's own bid.
@@ -150,11 +150,11 @@ export function whyTooExpensive(turn: Turn, document: WishedJob, bid: Bid): stri
   const offer = view.get('offers', bid.host)?.offer
   // Without the site's price list, the entire price is attributed to the cores.
   const row = offer && rowFor(pricesOf(offer), task, now)
-  return tooExpensive(document.at_most, askedBy(tariff, bid.factor_permille, row, task))
+  return tooExpensive(document.at_most, bidPricesOf(tariff, bid.factor_permille, row, task))
 }
 
 /** Describes the cheapest or earliest bid among those that the job's constraints exclude. */
-export function nearestLeftOut(entries: Readonly<Entries>): string | undefined {
+export function closestExcludedBid(entries: Readonly<Entries>): string | undefined {
   const left = Object.entries(entries).flatMap(([site, entry]) =>
     entry.kind === 'bid' && entry.leftOut && entry.leftOut.reason !== 'too_many_sites'
       ? [{ ...entry, ...entry.leftOut, site }]

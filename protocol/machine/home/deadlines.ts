@@ -19,7 +19,7 @@ import {
   type Ranges,
 } from '../../base/ranges.ts'
 import { formatDuration } from '../../base/units.ts'
-import { lackOf, needsOf } from '../../rules/jobs/needs.ts'
+import { checkResources, needsOf } from '../../rules/jobs/needs.ts'
 import { compileRequirement } from '../../rules/jobs/requirements.ts'
 import {
   latestStart,
@@ -29,15 +29,15 @@ import {
   timesOf,
   type Times,
 } from '../../rules/market/deadlines.ts'
-import { offerHoldings } from '../../rules/market/offer.ts'
+import { offerResources } from '../../rules/market/offer.ts'
 import { isFrozen } from '../ledger/evidence.ts'
-import type { WishedJob } from '../model/current-job.ts'
+import type { ConstrainedJob } from '../model/current-job.ts'
 import type { HomeContract, HomeTranche, Job } from '../model/home-records.ts'
 import { auctionKey, taskKey } from '../model/tables.ts'
 import { setTimer, type Turn } from '../model/turn.ts'
 import { closeContract, documentOf, dropWaiting, openContracts, unplaced } from './records.ts'
 import { attributesOf } from './shortlist.ts'
-import { order, roomFor, tranchesWith } from './task-control.ts'
+import { sendControl, backloggedHost, tranchesWith } from './task-control.ts'
 
 /** A host that does not report a task as held within this time may be unable to hold it. */
 const holdMsMax = 60_000
@@ -66,7 +66,7 @@ interface Fastest {
 }
 
 /** Returns the fastest site that could ever run the job's tasks, based on the known offers. */
-function fastestFor(turn: Turn, document: WishedJob): Fastest | undefined {
+function fastestFor(turn: Turn, document: ConstrainedJob): Fastest | undefined {
   const { cores, memory_mib, requirements, sites, place, walltime_seconds: walltime } = document
   const compiled = requirements === '' ? undefined : compileRequirement(requirements)
   const needs = needsOf(document)
@@ -82,7 +82,7 @@ function fastestFor(turn: Turn, document: WishedJob): Fastest | undefined {
     if ((place === 'home' && !own) || (place === 'remote' && own)) continue
     if (sites.length > 0 && !sites.includes(site)) continue
     if (walltime > offer.walltime_seconds_max) continue
-    if (!lackOf({ cores, memory_mib, needs }, offerHoldings(offer)).ok) continue
+    if (!checkResources({ cores, memory_mib, needs }, offerResources(offer)).ok) continue
     const met = compiled?.ok
       ? compiled.value(attributesOf(turn, document, offer, requirements))
       : undefined
@@ -105,7 +105,7 @@ const referenceSpeed = 1_000
 const offersMsMax = 60_000
 
 /** [LATE-2] Returns why no site can meet the job's time limits, or undefined if one may. */
-export function tooLate(turn: Turn, document: WishedJob): string | undefined {
+export function tooLate(turn: Turn, document: ConstrainedJob): string | undefined {
   const times = timesOf(document)
   if (!times || document.late === 'finish') return undefined
   const from = Math.max(turn.now, document.begin_ms ?? 0)
@@ -125,7 +125,7 @@ export function tooLate(turn: Turn, document: WishedJob): string | undefined {
 }
 
 /** Runs at the end of a step for each marked job. The job's `late/` timer also marks it. */
-export function seeToTimes(turn: Turn, id: JobId): void {
+export function enforceDeadlines(turn: Turn, id: JobId): void {
   const job = turn.view.get('jobs', id)
   const control = turn.view.get('jobOrders', id)
   const times = control && strictTimes(turn, id)
@@ -140,7 +140,7 @@ export function seeToTimes(turn: Turn, id: JobId): void {
 }
 
 /** Schedules a check that the tasks of a newly awarded tranche have started in time. */
-export function lookInTime(turn: Turn, { job, speedPermille }: HomeContract): void {
+export function scheduleStartCheck(turn: Turn, { job, speedPermille }: HomeContract): void {
   const times = strictTimes(turn, job)
   if (!times) return
   const at = Math.max(turn.now, latestStart(times, speedPermille)) + 1
@@ -232,9 +232,9 @@ function recall(turn: Turn, job: Job, times: Times): number {
     const fresh = subtractRanges(subtractRanges(tasks, again), recalled?.tasks ?? emptyRanges)
     if (turn.now <= latest) next = Math.min(next, latest + 1)
     else if (rangesSize(fresh) === 0) continue
-    else if (roomFor(turn, [{ tranche }]) !== undefined) next = Math.min(next, turn.now + retryMs)
+    else if (backloggedHost(turn, [{ tranche }]) !== undefined) next = Math.min(next, turn.now + retryMs)
     else {
-      order(turn, tranche, { verb: 'hold', tasks: fresh })
+      sendControl(turn, tranche, { verb: 'hold', tasks: fresh })
       holding = addRanges(holding, fresh)
     }
   }
@@ -257,9 +257,9 @@ function requeueRecalled(turn: Turn, job: Job): number {
     // Until the host responds, it may have started these tasks.
     const isAcknowledged = (turn.view.get('trancheOrders', tranche.id)?.open.length ?? 0) === 0
     const held = turn.now >= until && isAcknowledged ? open : heldIn(turn, tranche, open)
-    const isFull = rangesSize(held) > 0 && roomFor(turn, [{ tranche }]) !== undefined
+    const isFull = rangesSize(held) > 0 && backloggedHost(turn, [{ tranche }]) !== undefined
     if (rangesSize(held) > 0 && !isFull) {
-      order(turn, tranche, { verb: 'requeue', tasks: held })
+      sendControl(turn, tranche, { verb: 'requeue', tasks: held })
       again = addRanges(again, held)
     }
     left = addRanges(left, isFull ? open : subtractRanges(open, held))

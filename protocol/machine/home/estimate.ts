@@ -5,7 +5,7 @@ import { limits } from '../../base/limits.ts'
 import { parseRanges, rangesSize } from '../../base/ranges.ts'
 import { clampMicrocredits } from '../../base/units.ts'
 import type { Candidate } from '../../rules/market/announce.ts'
-import type { WishedJob } from '../model/current-job.ts'
+import type { ConstrainedJob } from '../model/current-job.ts'
 import type { EventOf } from '../model/events.ts'
 import type { Estimated, EstimatedSite } from '../model/quote-records.ts'
 import { answer, type Turn } from '../model/turn.ts'
@@ -52,7 +52,7 @@ export function onEstimateRequested(
 }
 
 function estimatedSite(
-  { cores, memory_mib: memoryMib, gpus = 0 }: WishedJob,
+  { cores, memory_mib: memoryMib, gpus = 0 }: ConstrainedJob,
   tasks: number,
   { offer, taskCap }: Candidate,
 ): EstimatedSite {

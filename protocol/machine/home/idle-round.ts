@@ -4,7 +4,7 @@ import type { Wait, WaitReason } from '../../rules/jobs/wait-reason.ts'
 import { siteCountsText } from '../../rules/market/site-counts.ts'
 import type { Auction, AuctionEntry, Job } from '../model/home-records.ts'
 import type { Turn } from '../model/turn.ts'
-import { nearestLeftOut } from './constraints.ts'
+import { closestExcludedBid } from './constraints.ts'
 import { noPlanNote, wantsPlan } from './job-plan.ts'
 import { obstacleOf } from './obstacle.ts'
 import { budgetLeft, payableAt } from './records.ts'
@@ -75,7 +75,7 @@ export function whyIdle(
   if (counts.size === 0) {
     return { note: 'no sites are visible; waiting for offers', wait: { reason } }
   }
-  const nearest = nearestLeftOut(auction.entries)
+  const nearest = closestExcludedBid(auction.entries)
   const note = `no site can run the job now: ${siteCountsText(counts)}${nearest ? ` (${nearest})` : ''}`
   return { note: isLast ? note : `${note}; will retry`, wait: { reason } }
 }

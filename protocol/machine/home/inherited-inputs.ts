@@ -22,7 +22,7 @@ import type { Turn } from '../model/turn.ts'
 import { closeContract, documentOf, isOver, openContracts, tasksOf } from './records.ts'
 
 /** The input and output trees of one parent task; '' means none. */
-export interface Left {
+export interface ParentOutput {
   readonly job: JobId
   readonly task: number
   readonly site: SiteName
@@ -56,7 +56,7 @@ export function inputBytes(turn: Turn, id: JobId): number {
 }
 
 /** Requests merged inputs for tasks that are otherwise ready. */
-export function askInputs(turn: Turn, job: JobId, tasks: Ranges): void {
+export function requestInputs(turn: Turn, job: JobId, tasks: Ranges): void {
   if (turn.effects.some((effect) => effect.kind === 'layInputs' && effect.job === job)) return
   const generation = turn.view.get('inherited', job)?.wish ?? 0
   turn.effects.push({ kind: 'layInputs', job, wish: generation, tasks })
@@ -95,11 +95,11 @@ export function noteFailure(
 }
 
 /** Returns the output trees of parent tasks that finished since the last merge, oldest first. */
-export function newlyLeft(view: Reads, id: JobId): readonly Left[] {
+export function newParentOutputs(view: Reads, id: JobId): readonly ParentOutput[] {
   const job = view.get('jobs', id)
   const document = documentNow(view, id)
   if (!job || !document) return []
-  const found: { readonly left: Left; readonly jobMs: number; readonly taskMs: number }[] = []
+  const found: { readonly left: ParentOutput; readonly jobMs: number; readonly taskMs: number }[] = []
   const known = new Map(view.get('inherited', id)?.from.map(({ job: of, tasks }) => [of, tasks]))
   for (const parent of parentsOf(view, job, document)) {
     const notes = view.get('jobNotes', parent.id)
@@ -153,9 +153,9 @@ export function inputTrees(view: Reads, id: JobId): ReadonlySet<Hash> {
 }
 
 /** Returns `from` with these tasks added. */
-export function withLeft(
+export function withParentOutputs(
   from: InheritedInputs['from'],
-  left: readonly Left[],
+  left: readonly ParentOutput[],
 ): InheritedInputs['from'] {
   const all = new Map(from.map(({ job, tasks }) => [job, tasks]))
   for (const [job, more] of Map.groupBy(left, ({ job: of }) => of)) {

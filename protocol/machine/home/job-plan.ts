@@ -7,7 +7,7 @@ import { formatCredits, formatDuration, microcredits, microcreditsMax } from '..
 import {
   bestPlan,
   plansFor,
-  roomInPlan,
+  capacityInPlan,
   type Plan,
   type PlannedSite,
   type Share,
@@ -24,7 +24,7 @@ export function wantsPlan(turn: Turn, job: Job): boolean {
 }
 
 /** [QUOTE-6] Returns the number of tasks per site in the fastest plan within the budget. */
-export function wholePlan(turn: Turn, job: Job, entries: Readonly<Entries>): readonly Share[] {
+export function completePlan(turn: Turn, job: Job, entries: Readonly<Entries>): readonly Share[] {
   return bestPlan('soonest', plansOf(turn, job, entries))?.shares ?? []
 }
 
@@ -44,7 +44,7 @@ function plansOf(
 }
 
 /** Returns why the job ends without having run, or undefined if it continues. */
-export function whyNotWhole(turn: Turn, job: Job): string | undefined {
+export function whyNoPlan(turn: Turn, job: Job): string | undefined {
   const isOver = job.round > 0 && wantsPlan(turn, job) && !runningAuction(turn, job)
   return isOver ? `${job.note}; no tasks ran and nothing was charged` : undefined
 }
@@ -73,7 +73,7 @@ function plannedSites(contracts: readonly HomeContract[]): PlannedSite[] {
 export function leftInPlan(turn: Turn, job: Job, contract: HomeContract): number {
   return contract.planned === undefined
     ? Infinity
-    : roomInPlan(plannedSites(openContracts(turn, job)), contract)
+    : capacityInPlan(plannedSites(openContracts(turn, job)), contract)
 }
 
 /** Returns whether an open contract belongs to a plan and still has planned tasks to receive. */

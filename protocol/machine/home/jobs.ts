@@ -9,15 +9,15 @@ import type { Job } from '../model/home-records.ts'
 import { auctionKey, taskKey } from '../model/tables.ts'
 import { answer, setTimer, type Turn } from '../model/turn.ts'
 import { openAuction } from './auction.ts'
-import { takeConstraints, wrongWithJob } from './constraints.ts'
-import { seeToTimes, tooLate } from './deadlines.ts'
+import { storeConstraints, checkSubmitConstraints } from './constraints.ts'
+import { enforceDeadlines, tooLate } from './deadlines.ts'
 import { obstacleOf, overAllowance } from './obstacle.ts'
-import { forgetAt, waitsForQueue } from './placing.ts'
+import { purgeTime, waitsForQueue } from './placing.ts'
 import { changeJob, documentOf, dropWaiting, tasksOf } from './records.ts'
 import { stopTranches } from './tranches.ts'
 import { grantNamed } from './users/allocations.ts'
 import { countJob, hasWaiting, queueRefusal } from './users/queues.ts'
-import { beginWaiting, isWaitedFor, submittedAt, wrongWait } from './waiting.ts'
+import { beginWaiting, isWaitedFor, submittedAt, checkWait } from './waiting.ts'
 
 /**
  * [JOB-6] Resubmitting the same signed note refers to the same job and returns the same response.
@@ -44,11 +44,11 @@ export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void
     const detail = `this site has no active allocation ${allocation}; see gridnode federation`
     return answer(turn, request, { kind: 'refused', code: 'no_allocation', detail })
   }
-  const wait = wrongWait(turn, document)
+  const wait = checkWait(turn, document)
   if (wait !== undefined) {
     return answer(turn, request, { kind: 'refused', code: 'bad_dependency', detail: wait })
   }
-  const constraintError = event.alter?.change && wrongWithJob(turn, event.alter.change)
+  const constraintError = event.alter?.change && checkSubmitConstraints(turn, event.alter.change)
   if (constraintError !== undefined) {
     return answer(turn, request, { kind: 'refused', code: 'bad_wish', detail: constraintError })
   }
@@ -67,7 +67,7 @@ export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void
   // Nothing below can fail.
   const submittedEpochMs = submittedAt(turn, document)
   view.put('jobNotes', signed.id, { note, document })
-  takeConstraints(turn, event)
+  storeConstraints(turn, event)
   view.put('jobs', signed.id, {
     id: signed.id,
     sid: signed.sid,
@@ -93,7 +93,7 @@ export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void
   countJob(turn, undefined, view.get('jobs', signed.id))
   answerSubmitted(turn, request, view.get('jobs', signed.id)!, false)
   beginWaiting(turn, signed.id)
-  seeToTimes(turn, signed.id)
+  enforceDeadlines(turn, signed.id)
   const job = view.get('jobs', signed.id)!
   if (rangesSize(job.waiting) > 0 && !waitsForQueue(turn, job)) openAuction(turn, signed.id)
 }
@@ -130,14 +130,14 @@ export function cancelJob(turn: Turn, job: Job): void {
 }
 
 /** Deletes the records and results of a finished job. Its cost remains in the ledger. */
-export function onForget(turn: Turn, id: JobId): void {
+export function onPurge(turn: Turn, id: JobId): void {
   const { view } = turn
   const job = view.get('jobs', id)
   if (job?.state.kind !== 'ended') return
   const unsettled = job.contracts.some(
     (contract) => (view.get('homeContracts', contract)?.tranches.length ?? 0) > 0,
   )
-  if (unsettled || isWaitedFor(turn, id)) return setTimer(turn, `forget/${id}`, forgetAt(turn))
+  if (unsettled || isWaitedFor(turn, id)) return setTimer(turn, `forget/${id}`, purgeTime(turn))
   for (const task of rangesValues(tasksOf(documentOf(turn, id)))) {
     const key = taskKey(id, task)
     if (view.get('homeTasks', key)) view.remove('homeTasks', key)

@@ -8,7 +8,7 @@ import type { HomeTranche } from '../model/home-records.ts'
 import type { MessageOf } from '../model/messages.ts'
 import type { CoreTables } from '../model/tables.ts'
 import { change, send, setTimer, type Turn } from '../model/turn.ts'
-import { standsStill } from './stall-timeout.ts'
+import { isStalled } from './stall-timeout.ts'
 
 /** Returns when the lease of a tranche expires, or 0 if it has no lease. */
 export function leaseUntil(view: View<CoreTables>, { id, host, state }: HomeTranche): number {
@@ -32,7 +32,7 @@ function leasedAt(turn: Turn, host: SiteName): Leased[] {
   for (const [id, at] of Array.from(view.entries('liveTranches'))) {
     const tranche = at === host ? view.get('homeTranches', id) : undefined
     if (tranche?.state.kind !== 'live') continue
-    if (standsStill(turn, tranche)) excludeFromHeartbeats(turn, tranche)
+    if (isStalled(turn, tranche)) excludeFromHeartbeats(turn, tranche)
     else
       all.push({
         id: tranche.id,

@@ -4,7 +4,7 @@
 import { clip } from '../../base/clip.ts'
 import { formatCredits } from '../../base/units.ts'
 import { offeredGpuModels, requiredGpuModel, withGpuModel } from '../../rules/jobs/gpu-model.ts'
-import { lackOf, misfitOf, needsOf } from '../../rules/jobs/needs.ts'
+import { checkResources, checkResourceCombination, needsOf } from '../../rules/jobs/needs.ts'
 import { compileRequirement, type Requirement } from '../../rules/jobs/requirements.ts'
 import {
   shortfallOf,
@@ -16,14 +16,14 @@ import { allocationNamed, slicedProject } from '../../rules/jobs/users/allowance
 import type { Obstacle, ObstacleReason } from '../../rules/jobs/wait-reason.ts'
 import { balanceOf, creditLimit } from '../../rules/ledger/ledger.ts'
 import type { Candidate } from '../../rules/market/announce.ts'
-import { offerHoldings, pricesOf } from '../../rules/market/offer.ts'
+import { offerResources, pricesOf } from '../../rules/market/offer.ts'
 import { isFrozen } from '../ledger/evidence.ts'
-import type { WishedJob } from '../model/current-job.ts'
+import type { ConstrainedJob } from '../model/current-job.ts'
 import type { Job } from '../model/home-records.ts'
 import type { Turn } from '../model/turn.ts'
 import { documentOf, grantFor } from './records.ts'
 import { candidateOf } from './shortlist.ts'
-import { allowanceObstacle, wholeAllowance } from './users/allowances.ts'
+import { allowanceObstacle, fullAllowance } from './users/allowances.ts'
 
 /** Why one site cannot run the job. For equal reasons, the higher `merit` is the closer match. */
 interface Miss {
@@ -108,9 +108,9 @@ export function obstacleOf(turn: Turn, job: Job): Obstacle | undefined {
  * [ALLOW-10] Returns why the allowance can never cover a task in any period. Returns undefined
  * while a site's offer is unknown, or if its price may drop enough with load or time of day.
  */
-export function overAllowance(turn: Turn, document: WishedJob): string | undefined {
+export function overAllowance(turn: Turn, document: ConstrainedJob): string | undefined {
   const { view, self, now } = turn
-  const allowance = wholeAllowance(turn, document)
+  const allowance = fullAllowance(turn, document)
   if (allowance === undefined) return undefined
   const requirement = volatile.test(document.requirements)
     ? undefined
@@ -132,7 +132,7 @@ export function overAllowance(turn: Turn, document: WishedJob): string | undefin
   return obstacle && `the job ${obstacle.detail}; ${obstacle.advice}`
 }
 
-function isAllowed({ self }: Turn, { sites, place }: WishedJob, site: string): boolean {
+function isAllowed({ self }: Turn, { sites, place }: ConstrainedJob, site: string): boolean {
   return (
     (sites.length === 0 || sites.some((one) => one === site)) &&
     place !== (site === self.site ? 'remote' : 'home')
@@ -157,7 +157,7 @@ function isMet(requirement: Requirement | undefined, { attributes }: Candidate):
 
 /** Checks for mismatches that a smaller request would not fix. */
 function unsuitable(
-  document: WishedJob,
+  document: ConstrainedJob,
   requirement: Requirement | undefined,
   candidate: Candidate,
 ): Miss | undefined {
@@ -174,7 +174,7 @@ function unsuitable(
       advice: 'allow it to run at this site, or ask your administrator',
     }))
   }
-  const site = offerHoldings(candidate.offer)
+  const site = offerResources(candidate.offer)
   const abilities = needsOf(document)?.abilities ?? []
   const missing = abilities.find((ability) => !site.abilities.includes(ability))
   if (missing === 'gpus' || missing === 'nodes') {
@@ -184,7 +184,7 @@ function unsuitable(
     )
   }
   const needs = { abilities, gpus: 0, licences: [] }
-  const able = lackOf({ cores: 0, memory_mib: 0, needs }, site)
+  const able = checkResources({ cores: 0, memory_mib: 0, needs }, site)
   if (!able.ok) {
     return miss('ability', (sites) => ({
       reason: 'ability',
@@ -224,11 +224,11 @@ function modelObstacle(model: string, site: string, alike: readonly Miss[]): Obs
   }
 }
 
-function tooSmall(document: WishedJob, candidate: Candidate): Miss | undefined {
+function tooSmall(document: ConstrainedJob, candidate: Candidate): Miss | undefined {
   const { offer } = candidate
   // A site that currently accepts no work publishes no task limits, so use its totals.
   const site = {
-    ...offerHoldings(offer),
+    ...offerResources(offer),
     coresPerTaskMax: offer.cores_per_task_max || offer.cores_total,
     memoryMibPerTaskMax: offer.memory_mib_per_task_max || offer.memory_mib_total,
     walltimeSecondsMax: offer.walltime_seconds_max || document.walltime_seconds,
@@ -239,7 +239,7 @@ function tooSmall(document: WishedJob, candidate: Candidate): Miss | undefined {
     const explain = (sites: string): Obstacle => sizeObstacle(shortfall, document, sites)
     return { reason, merit: BigInt(shortfall.most), candidate, explain }
   }
-  const lack = lackOf(task, site)
+  const lack = checkResources(task, site)
   if (!lack.ok) {
     const { reason, detail } = lack.refusal
     if (reason !== 'ability' && reason !== 'licences') return sized(reason)
@@ -254,7 +254,7 @@ function tooSmall(document: WishedJob, candidate: Candidate): Miss | undefined {
       }),
     }
   }
-  const misfit = misfitOf(task, site)
+  const misfit = checkResourceCombination(task, site)
   if (!misfit.ok) return sized(misfit.refusal.reason)
   return document.walltime_seconds > site.walltimeSecondsMax ? sized('walltime') : undefined
 }
@@ -310,7 +310,7 @@ function unaffordable(turn: Turn, job: Job, candidate: Candidate): Miss | undefi
  */
 function payableAt(
   turn: Turn,
-  document: WishedJob,
+  document: ConstrainedJob,
   { offer: { site }, creditLeft, apart }: Candidate,
 ): bigint | undefined {
   const { view, self } = turn

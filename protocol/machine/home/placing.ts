@@ -5,12 +5,12 @@ import { clip } from '../../base/clip.ts'
 import type { JobId, SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import { rangesSize } from '../../base/ranges.ts'
-import { tasksPerPlace, tasksToCommit } from '../../rules/market/contract.ts'
+import { tasksPerSlot, tasksToCommit } from '../../rules/market/contract.ts'
 import type { HomeContract, Job } from '../model/home-records.ts'
 import { setTimer, type Turn } from '../model/turn.ts'
 import { openAuction, whyUnpaid } from './auction.ts'
-import { seeToTimes } from './deadlines.ts'
-import { leavePlan, leftInPlan, whyNotWhole } from './job-plan.ts'
+import { enforceDeadlines } from './deadlines.ts'
+import { leavePlan, leftInPlan, whyNoPlan } from './job-plan.ts'
 import {
   atOnceLeft,
   changeJob,
@@ -23,14 +23,14 @@ import {
 import { isBrief, sharedOut } from './sharing.ts'
 import { commitTasks } from './tranches.ts'
 import { goesBeforeSlow } from './users/allowances.ts'
-import { firstOf, goesFirst, hasWaiting, queueRoom } from './users/queues.ts'
+import { firstOf, goesFirst, hasWaiting, queueCapacity } from './users/queues.ts'
 import { updateWaiting, wakeChildren } from './waiting.ts'
 
 /** Processes the jobs marked in `turn.toPlace`. */
 export function placeMarked(turn: Turn): void {
   for (const id of turn.toPlace) {
     updateWaiting(turn, id)
-    seeToTimes(turn, id)
+    enforceDeadlines(turn, id)
     refill(turn, id)
     afterCommit(turn, id)
     wakeChildren(turn, id)
@@ -57,7 +57,7 @@ function refill(turn: Turn, id: JobId): void {
       slotsElsewhere: all - slotsOf(contract),
       brief: isShort,
       // Tasks that follow short ones may run long, and could have run elsewhere.
-      perPlace: tasksPerPlace(contract.ran, contracts.length > 1 ? 3 : limits.tasksPerPlace),
+      perPlace: tasksPerSlot(contract.ran, contracts.length > 1 ? 3 : limits.tasksPerPlace),
     })
   // The common case: most reports free no slot.
   if (contracts.every((contract) => capacity(contract, rangesSize(job.waiting)) === 0)) return
@@ -77,7 +77,7 @@ function afterCommit(turn: Turn, id: JobId): void {
     for (const contract of openContracts(turn, job)) closeContract(turn, contract)
     setTimer(turn, `round/${id}`, undefined)
   } else if (job.state.kind === 'open' && !runningAuction(turn, job)) {
-    const why = whyNotWhole(turn, job)
+    const why = whyNoPlan(turn, job)
     if (why !== undefined) return expire(turn, job, why)
     planRound(turn, job)
   }
@@ -141,7 +141,7 @@ export function onRoundDue(turn: Turn, id: JobId): void {
  * wait does not count toward the placement timeout.
  */
 export function waitsForQueue(turn: Turn, job: Job): boolean {
-  const capacity = queueRoom(turn, job)
+  const capacity = queueCapacity(turn, job)
   const before =
     capacity.tasks > 0
       ? goesBeforeSlow(turn, job, (other) => atOnceLeft(turn, other) > 0)
@@ -201,7 +201,7 @@ function end(turn: Turn, job: Job, how: 'done' | 'failed' | 'cancelled' | 'expir
   setTimer(turn, `wait/${job.id}`, undefined)
   setTimer(turn, `late/${job.id}`, undefined)
   wakeChildren(turn, job.id)
-  setTimer(turn, `forget/${job.id}`, forgetAt(turn))
+  setTimer(turn, `forget/${job.id}`, purgeTime(turn))
   turn.effects.push({ kind: 'releaseInputs', job: job.id })
 }
 
@@ -219,7 +219,7 @@ function summaryOf(turn: Turn, job: Job): string {
 }
 
 /** Returns when the records and results of a job that ends now are purged, as configured. */
-export function forgetAt({ now, self }: Turn): number {
+export function purgeTime({ now, self }: Turn): number {
   return now + self.keepResultsSeconds * 1000
 }
 

@@ -7,7 +7,7 @@ import { reserveMs } from '../../rules/market/deadlines.ts'
 import { guestMarginMs } from '../../rules/market/guests.ts'
 import { planSitesMax, type PlanBid, type PlanConstraint } from '../../rules/market/plans.ts'
 import { isFrozen } from '../ledger/evidence.ts'
-import type { WishedJob } from '../model/current-job.ts'
+import type { ConstrainedJob } from '../model/current-job.ts'
 import type { Turn } from '../model/turn.ts'
 import type { BidEntry } from './prices/bid-entry.ts'
 import { grantFor, payableFor } from './records.ts'
@@ -15,7 +15,7 @@ import { rankOf, type Entries } from './shortlist.ts'
 
 export function planConstraint(
   turn: Turn,
-  document: WishedJob,
+  document: ConstrainedJob,
   { tasks, budget }: { readonly tasks: number; readonly budget: Microcredits },
 ): PlanConstraint {
   const deadlineMs = document.late === 'finish' ? 0 : (document.deadline_ms ?? 0)
@@ -36,7 +36,7 @@ export function planConstraint(
   }
 }
 
-export function planBids(turn: Turn, document: WishedJob, entries: Readonly<Entries>): PlanBid[] {
+export function planBids(turn: Turn, document: ConstrainedJob, entries: Readonly<Entries>): PlanBid[] {
   return Object.values(entries).flatMap((entry) =>
     entry.kind === 'bid' && !entry.leftOut && !isFrozen(turn.view, entry.bid.host)
       ? [planBid(turn, document, entry)]
@@ -44,7 +44,7 @@ export function planBids(turn: Turn, document: WishedJob, entries: Readonly<Entr
   )
 }
 
-function planBid(turn: Turn, document: WishedJob, entry: BidEntry): PlanBid {
+function planBid(turn: Turn, document: ConstrainedJob, entry: BidEntry): PlanBid {
   const { bid, taskCap, completionSeconds } = entry
   const offer = turn.view.get('offers', bid.host)?.offer
   const own = bid.host === turn.self.site

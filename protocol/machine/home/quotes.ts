@@ -23,7 +23,7 @@ import {
   type PlanBid,
 } from '../../rules/market/plans.ts'
 import { reach } from '../links/reach.ts'
-import type { WishedJob } from '../model/current-job.ts'
+import type { ConstrainedJob } from '../model/current-job.ts'
 import type { EventOf } from '../model/events.ts'
 import type { AuctionEntry } from '../model/home-records.ts'
 import type { MessageOf } from '../model/messages.ts'
@@ -37,7 +37,7 @@ import { cheaperLater } from './prices/cheaper-later.ts'
 import { ownTaskCap } from './prices/local-price.ts'
 import { capAtBegin, entryAtBegin } from './prices/price-at-start.ts'
 import { taskCapOf } from './prices/task-cap.ts'
-import { usualSeconds } from './prices/typical-runtime.ts'
+import { typicalSeconds } from './prices/typical-runtime.ts'
 import { grantFor } from './records.ts'
 import { callFor, shortlist } from './shortlist.ts'
 import { withinAllowance } from './users/allowances.ts'
@@ -83,7 +83,7 @@ export function onQuoteRequested(turn: Turn, event: EventOf<'quoteRequested'>): 
 
 function whyNoQuote(
   turn: Turn,
-  document: WishedJob,
+  document: ConstrainedJob,
   tasks: number,
 ): { code: string; detail: string } | undefined {
   if ([...turn.view.entries('quotes')].length >= quotesOpenMax) {
@@ -113,7 +113,7 @@ export function sendWaitingQuotes(turn: Turn, site: SiteName): void {
 }
 
 /** Marks a site as unreachable in the quotes that are waiting for its link. */
-export function giveUpQuotes(turn: Turn, site: SiteName): void {
+export function abandonQuotes(turn: Turn, site: SiteName): void {
   const detail = 'connection failed'
   for (const quote of waitingFor(turn, site)) {
     setEntry(turn, quote, site, { kind: 'unfit', reason: 'unreachable', detail })
@@ -124,7 +124,7 @@ function waitingFor({ view }: Turn, site: SiteName): Quote[] {
   return (view.get('callsWaiting', site) ?? []).flatMap((id) => view.get('quotes', id) ?? [])
 }
 
-export function onQuoteAnswer(
+export function onQuoteResponse(
   turn: Turn,
   quote: Quote,
   response: BidResponse,
@@ -175,14 +175,14 @@ export function closeQuote(turn: Turn, id: string): void {
 }
 
 /** Returns the turn as of the job's begin time, or undefined if the job may start now. */
-function turnAtBegin(turn: Turn, { begin_ms: begin = 0 }: WishedJob): Turn | undefined {
+function turnAtBegin(turn: Turn, { begin_ms: begin = 0 }: ConstrainedJob): Turn | undefined {
   return begin > turn.now ? { ...turn, now: begin } : undefined
 }
 
 /**
  * Returns the bid as of the job's begin time, with the reason if the job's constraints exclude it.
  */
-function quotedBid(turn: Turn, document: WishedJob, entry: BidEntry): BidEntry {
+function quotedBid(turn: Turn, document: ConstrainedJob, entry: BidEntry): BidEntry {
   const times = document.late === 'finish' ? undefined : timesOf(document)
   const atBegin = turnAtBegin(turn, document)
   if (!atBegin) {
@@ -236,7 +236,7 @@ function quotedOf(present: Turn, { document, tasks, entries, unnamed }: Quote): 
   }
 }
 
-function closedQueue({ self, now }: Turn, document: WishedJob): Quoted['queue'] {
+function closedQueue({ self, now }: Turn, document: ConstrainedJob): Quoted['queue'] {
   const rule = self.queues && queueOf(self.queues, document)
   if (!self.queues || !rule) return undefined
   const opensEpochMs = opensAt(rule.hours, now, self.queues)
@@ -246,10 +246,10 @@ function closedQueue({ self, now }: Turn, document: WishedJob): Quoted['queue'] 
 /** Returns the cost of a task at each bidder, assuming the runtime of earlier tasks. */
 function typicalCaps(
   turn: Turn,
-  document: WishedJob,
+  document: ConstrainedJob,
   bids: readonly PlanBid[],
 ): ReadonlyMap<SiteName, bigint> | undefined {
-  const seconds = usualSeconds(turn, document)
+  const seconds = typicalSeconds(turn, document)
   if (seconds === undefined) return undefined
   const atBegin = turnAtBegin(turn, document)
   return new Map(

@@ -20,16 +20,16 @@ import { hasCheckpoint, unstartedTask, type TaskReport } from '../../rules/jobs/
 import { allocationNamed } from '../../rules/jobs/users/allowance.ts'
 import { creditLimit, exposure } from '../../rules/ledger/ledger.ts'
 import { account, freeOf, type GrantRecord } from '../../rules/ledger/tables.ts'
-import type { JobOrders } from '../model/control-records.ts'
-import { documentNow, splitPlaceable, type WishedJob } from '../model/current-job.ts'
+import type { JobControl } from '../model/control-records.ts'
+import { documentNow, splitPlaceable, type ConstrainedJob } from '../model/current-job.ts'
 import type { HomeContract, HomeTask, Job, ReportedUsage } from '../model/home-records.ts'
 import { auctionKey, taskKey } from '../model/tables.ts'
 import { change, sendBehind, type Turn } from '../model/turn.ts'
-import { grantNamed, restOfAllocations, withoutResting } from './users/allocations.ts'
+import { grantNamed, whyAllocationSuspended, withoutSuspended } from './users/allocations.ts'
 import { noteAllowance } from './users/allowance-notices.ts'
 import { withinAllowance } from './users/allowances.ts'
 import { noteJobChange } from './users/notices.ts'
-import { countJob, queueRoom } from './users/queues.ts'
+import { countJob, queueCapacity } from './users/queues.ts'
 
 /** Returns this site's remaining credit at a host, less the holds that await a response. */
 export function creditLeft(turn: Turn, host: SiteName): Microcredits {
@@ -49,7 +49,7 @@ export function grantFor(turn: Turn, document: JobDocument): GrantRecord | undef
   const allocation = allocationNamed(turn.self.people, document)
   const grant = allocation === undefined ? undefined : grantNamed(turn, allocation)
   // A project whose slices are all suspended has no funds, so this site requests a new slice.
-  return grant && document.allocation === undefined ? withoutResting(turn.view, [grant])[0] : grant
+  return grant && document.allocation === undefined ? withoutSuspended(turn.view, [grant])[0] : grant
 }
 
 /** Returns how much the job can still pay at a host, from its allocation or from credit. */
@@ -60,13 +60,13 @@ export function payableAt(turn: Turn, id: JobId, host: SiteName): Microcredits {
 export function payableFor(turn: Turn, document: JobDocument, host: SiteName): Microcredits {
   if (allocationNamed(turn.self.people, document) === undefined) return creditLeft(turn, host)
   const grant = grantFor(turn, document)
-  return grant && restOfAllocations(turn, grant) === undefined ? freeOf(grant) : zeroMicrocredits
+  return grant && whyAllocationSuspended(turn, grant) === undefined ? freeOf(grant) : zeroMicrocredits
 }
 
 export const nothingReported: ReportedUsage = { ended: emptyRanges, tasks: 0, core_s: 0, gib_s: 0 }
 
 /** Returns the job's document with all of its owner's changes applied. */
-export function documentOf(turn: Turn, job: JobId): WishedJob {
+export function documentOf(turn: Turn, job: JobId): ConstrainedJob {
   return documentNow(turn.view, job)!
 }
 
@@ -111,7 +111,7 @@ export function openContracts(turn: Turn, job: Job): HomeContract[] {
 
 /** Returns how many more tasks may run concurrently under the limits of the job and its queue. */
 export function atOnceLeft(turn: Turn, job: Job): number {
-  const available = queueRoom(turn, job).tasks
+  const available = queueCapacity(turn, job).tasks
   const limit = documentOf(turn, job.id).tasks_at_once
   if (limit === 0) return available
   const over = job.done + job.failed + job.cancelled + rangesSize(unplaced(job))
@@ -164,7 +164,7 @@ export function placeAgain(
     const known = turn.view.get('homeTasks', taskKey(id, task))
     if (!known || isOver(known)) continue
     // [RUN-8] A requeue requested by the owner does not count as an attempt.
-    const wasRecalled = isTakenBack(control, task)
+    const wasRecalled = isRecalled(control, task)
     const attempts = Math.max(0, known.attempts - (wasRecalled || !isAttempt ? 1 : 0))
     const isDropped = control !== undefined && rangesHave(control.dropped, task)
     const over =
@@ -208,7 +208,7 @@ export function placeAgain(
  * Returns whether the home recalled the task. A host may return a task instead of holding it
  * [CONTROL-6].
  */
-export function isTakenBack(control: JobOrders | undefined, task: number): boolean {
+export function isRecalled(control: JobControl | undefined, task: number): boolean {
   return (
     control !== undefined &&
     [control.again, control.held, control.recalled?.tasks ?? []].some((tasks) =>

@@ -49,7 +49,7 @@ export function placeRefused(
   const isLater = refusalMeaning(detail) === 'later'
   const isAttempt = !isLater && !othersBid(turn, job, tranche)
   if (!isLater) {
-    noteGivenBack(turn, job, host, detail)
+    noteReturnedTasks(turn, job, host, detail)
     const attempts = view.get('homeTasks', taskKey(id, first))?.attempts ?? 1
     // A job with no alternative site retries with backoff.
     if (isAttempt) changeJob(turn, id, { idleRounds: attempts })
@@ -58,7 +58,7 @@ export function placeRefused(
 }
 
 /** [ANNOUNCE-18] Records that a host returned tasks of the job, and why. */
-export function noteGivenBack(turn: Turn, job: Job, host: SiteName, reason: string): void {
+export function noteReturnedTasks(turn: Turn, job: Job, host: SiteName, reason: string): void {
   const others = (job.refusedBy ?? []).filter(({ site }) => site !== host)
   const last = { site: host, epochMs: turn.now, words: clip(reason, 500) }
   changeJob(turn, job.id, { refusedBy: [...others, last].slice(-sitesMax) })

@@ -9,7 +9,7 @@ import type { HomeTask, HomeTranche } from '../model/home-records.ts'
 import type { Ack, MessageOf, Report } from '../model/messages.ts'
 import { taskKey } from '../model/tables.ts'
 import { change, count, send, setTimer, type Turn } from '../model/turn.ts'
-import { awardNext, tellLosers } from './auction.ts'
+import { awardNext, notifyLosers } from './auction.ts'
 import { acceptIfDue, noteUsage } from './claims.ts'
 import { leaseUntil } from './leases.ts'
 import { endOwnTranche } from './local-work.ts'
@@ -18,15 +18,15 @@ import {
   closeContract,
   isCheckpoint,
   isOver,
-  isTakenBack,
+  isRecalled,
   placeAgain,
   withoutTree,
 } from './records.ts'
-import { noteGivenBack, placeRefused } from './refusals.ts'
-import { askResult, finish, freeIfLocalDone } from './results.ts'
+import { noteReturnedTasks, placeRefused } from './refusals.ts'
+import { fetchResult, finish, freeIfLocalDone } from './results.ts'
 import { noteRan } from './sharing.ts'
-import { movedBy, standsStill } from './stall-timeout.ts'
-import { freeReservation, removeOpenTasks, renew, takeBackTasks } from './tranches.ts'
+import { lastProgressAt, isStalled } from './stall-timeout.ts'
+import { freeReservation, removeOpenTasks, renew, recallTasks } from './tranches.ts'
 import { noteJobStart } from './users/notices.ts'
 
 /** Reasons that have their own counter. Any other reason from a host is counted as `other`. */
@@ -78,7 +78,7 @@ function notifyLosersWhenHeld(turn: Turn, { contract: id, job: jobId }: HomeTran
       ),
   )
   const key = contract && turn.view.get('auctionKeys', contract.auction)
-  if (!pending && key !== undefined) tellLosers(turn, key)
+  if (!pending && key !== undefined) notifyLosers(turn, key)
 }
 
 export function onDeclined(turn: Turn, from: SiteName, hold: Sid, reason: string): void {
@@ -91,7 +91,7 @@ export function onDeclined(turn: Turn, from: SiteName, hold: Sid, reason: string
 
 /** Places the open tasks elsewhere, starting with the next best bid of the same auction. */
 function placeElsewhere(turn: Turn, tranche: HomeTranche, reason: string): void {
-  takeBackTasks(turn, tranche, tranche.open, `${tranche.host} ${reason}`)
+  recallTasks(turn, tranche, tranche.open, `${tranche.host} ${reason}`)
   const job = turn.view.get('jobs', tranche.job)
   if (job) changeJob(turn, job.id, { idleRounds: job.idleRounds + 1 })
   const contract = turn.view.get('homeContracts', tranche.contract)
@@ -126,7 +126,7 @@ export function onLeaseEnd(turn: Turn, id: TrancheId): void {
 /**
  * Requeues or ends the tasks at a host that an operator has abandoned. Returns the tranche count.
  */
-export function giveUpHost(turn: Turn, host: SiteName): number {
+export function abandonHost(turn: Turn, host: SiteName): number {
   let abandoned = 0
   for (const [id, tranche] of Array.from(turn.view.entries('homeTranches'))) {
     if (tranche.host !== host || tranche.state.kind === 'settled') continue
@@ -156,7 +156,7 @@ export function onVoid(turn: Turn, from: SiteName, hold: Sid, reason: string): v
   freeReservation(turn, tranche, 'void', zeroMicrocredits)
   const left = turn.view.get('homeTranches', tranche.id)?.open ?? []
   if (reason === nothingRan)
-    takeBackTasks(turn, tranche, left, `${from} returned the task: ${reason}`)
+    recallTasks(turn, tranche, left, `${from} returned the task: ${reason}`)
   else {
     removeOpenTasks(turn, tranche.id, left)
     placeRefused(turn, tranche, left, reason)
@@ -182,8 +182,8 @@ function onReport(turn: Turn, from: SiteName, report: Report): void {
   }
   // A remote host has accepted the award only once its `held` statement is in the local log.
   const early = tranche.state.kind === 'awarded' && tranche.hold !== ''
-  const movedEpochMs = movedBy(turn, tranche, report)
-  const unanswered = early || standsStill(turn, { ...tranche, movedEpochMs })
+  const movedEpochMs = lastProgressAt(turn, tranche, report)
+  const unanswered = early || isStalled(turn, { ...tranche, movedEpochMs })
   if (unanswered) return void turn.toAck.delete(tranche.id)
   const revision = Math.max(tranche.revision, report.revision)
   change(turn, 'homeTranches', tranche.id, { revision, movedEpochMs })
@@ -239,7 +239,7 @@ function onTaskReport(
     if (isTheirs && contract) closeContract(turn, contract)
     const job = turn.view.get('jobs', tranche.job)
     if (report.how === 'stopped' && job) {
-      noteGivenBack(turn, job, tranche.host, verdict.detail)
+      noteReturnedTasks(turn, job, tranche.host, verdict.detail)
     }
     if (report.how === 'refused') return placeRefused(turn, tranche, one, verdict.detail)
     return placeAgain(turn, tranche.job, one, `${tranche.host}: ${verdict.detail}`)
@@ -247,7 +247,7 @@ function onTaskReport(
   if (verdict.kind === 'done') noteRan(turn, tranche.contract, report)
   if (report.tree === '') return finish(turn, withoutTree({ ...known, report }))
   change(turn, 'homeTasks', key, { state: 'returning', report })
-  askResult(turn, { ...known, report })
+  fetchResult(turn, { ...known, report })
 }
 
 /** Records that a queued task was held or released, or a running task suspended or resumed. */
@@ -258,7 +258,7 @@ function noteHalt(turn: Turn, key: string, task: HomeTask): void {
 
 /** Returns whether the home requested the requeue. */
 function wasRequeued(turn: Turn, job: JobId, task: number): boolean {
-  return isTakenBack(turn.view.get('jobOrders', job), task)
+  return isRecalled(turn.view.get('jobOrders', job), task)
 }
 
 function changeJobProgress(turn: Turn, job: JobId): void {

@@ -23,7 +23,7 @@ type Reader = Pick<Turn, 'now'> & {
 /**
  * Returns 0 to 1,000: 500 for an unknown site, 0 for a provably dishonest one, 1,000 for this site.
  */
-export function standingOf(reader: Reader, site: SiteName): number {
+export function reputationOf(reader: Reader, site: SiteName): number {
   if (site === reader.self.site) return 1_000
   return (dealings(reader, site).get(site) ?? noDealings(reader, site)).standing
 }

@@ -13,16 +13,16 @@ import {
   subtractRanges,
   type Ranges,
 } from '../../base/ranges.ts'
-import { isVerb, type JobRequest, type Verb } from '../../rules/jobs/request.ts'
+import { isJobAction, type JobRequest, type JobAction } from '../../rules/jobs/request.ts'
 import { noMemberText } from '../links/directory.ts'
 import {
-  heardMax,
-  noOrders,
-  toldMax,
+  requestHistoryMax,
+  emptyJobControl,
+  deliveriesMax,
   type HostVerb,
-  type JobOrders,
-  type Order,
-  type Told,
+  type JobControl,
+  type ControlCommand,
+  type CommandDelivery,
 } from '../model/control-records.ts'
 import type { EventOf } from '../model/events.ts'
 import type { Job } from '../model/home-records.ts'
@@ -38,12 +38,12 @@ import {
   tasksOf,
   unplaced,
 } from './records.ts'
-import { order, roomFor, tranchesWith } from './task-control.ts'
+import { sendControl, backloggedHost, tranchesWith } from './task-control.ts'
 import { updateWaiting } from './waiting.ts'
 
 export interface Done {
   readonly detail: string
-  readonly told: readonly Told[]
+  readonly told: readonly CommandDelivery[]
 }
 
 export interface VerbRefusal {
@@ -73,7 +73,7 @@ export function onVerbRequested(turn: Turn, event: EventOf<'verbRequested'>): vo
   const known = before?.heard.find(({ nonce }) => nonce === params.nonce)
   if (known) return answer(turn, caller, { kind: 'done', detail: known.detail })
   const { verb: action } = params
-  if (!isVerb(action)) return refused('malformed', `${action} is not an action that changes a job`)
+  if (!isJobAction(action)) return refused('malformed', `${action} is not an action that changes a job`)
   if (job.state.kind !== 'open') {
     const how =
       job.state.kind === 'ended' ? `has already ended (${job.state.how})` : 'is being cancelled'
@@ -93,7 +93,7 @@ export function onVerbRequested(turn: Turn, event: EventOf<'verbRequested'>): vo
     )
   }
   // The first request creates the job's control record. Until then, no task was parked.
-  if (!before) view.put('jobOrders', job.id, { ...noOrders, ready: all })
+  if (!before) view.put('jobOrders', job.id, { ...emptyJobControl, ready: all })
   const done = execute(turn, action, { job, tasks, isAll: named === undefined, request: params })
   if (!done.ok) {
     if (!before) view.remove('jobOrders', job.id)
@@ -106,11 +106,11 @@ export function onVerbRequested(turn: Turn, event: EventOf<'verbRequested'>): vo
     tasks: named ? formatRanges(named) : '',
     epochMs: now,
     detail,
-    told: sent.slice(0, toldMax),
+    told: sent.slice(0, deliveriesMax),
     ...(event.operator !== undefined && { operator: event.operator }),
   }
   const control = view.get('jobOrders', job.id)!
-  const newest = [...control.heard, entry].slice(-heardMax)
+  const newest = [...control.heard, entry].slice(-requestHistoryMax)
   change(turn, 'jobOrders', job.id, { heard: newest })
   updateWaiting(turn, job.id)
   changeJob(turn, job.id, {})
@@ -118,7 +118,7 @@ export function onVerbRequested(turn: Turn, event: EventOf<'verbRequested'>): vo
   answer(turn, caller, { kind: 'done', detail })
 }
 
-function execute(turn: Turn, action: Verb, params: RequestParams): RequestResult {
+function execute(turn: Turn, action: JobAction, params: RequestParams): RequestResult {
   switch (action) {
     case 'hold':
       return hold(turn, params)
@@ -149,7 +149,7 @@ function reject(reason: VerbRefusal['reason'], detail: string): RequestResult {
 
 interface Command {
   readonly verb: HostVerb
-  readonly signal?: Order['signal']
+  readonly signal?: ControlCommand['signal']
 }
 
 /** Sends a control command to every host that has these tasks in one of these states. */
@@ -158,17 +158,17 @@ function sendCommand(
   { job, tasks }: Pick<RequestParams, 'job' | 'tasks'>,
   states: readonly string[],
   command: Command,
-): Outcome<readonly Told[], VerbRefusal> {
+): Outcome<readonly CommandDelivery[], VerbRefusal> {
   const at = tranchesWith(turn, job, tasks, states)
-  const full = roomFor(turn, at)
+  const full = backloggedHost(turn, at)
   if (full !== undefined) {
     const detail = `${full} has not acknowledged earlier commands; try again later`
     return refuse({ reason: 'busy', detail })
   }
-  return ok(at.map((one) => order(turn, one.tranche, { ...command, tasks: one.tasks })))
+  return ok(at.map((one) => sendControl(turn, one.tranche, { ...command, tasks: one.tasks })))
 }
 
-function notifiedText(sent: readonly Told[]): string {
+function notifiedText(sent: readonly CommandDelivery[]): string {
   const hosts = [...new Set(sent.map(({ host }) => host))].sort((a, b) => (a < b ? -1 : 1))
   return hosts.length === 0 ? '' : `; notified ${hosts.join(', ')}`
 }
@@ -188,7 +188,7 @@ function hold(turn: Turn, { job, tasks }: RequestParams): RequestResult {
   })
 }
 
-function sentSize(sent: readonly Told[]): number {
+function sentSize(sent: readonly CommandDelivery[]): number {
   return sent.reduce(
     (sum, { tasks }) => sum + rangesSize(parseRanges(tasks, { last: limits.taskNumberMax }) ?? []),
     0,
@@ -298,7 +298,7 @@ function ruleOut(
   turn: Turn,
   job: Job,
   to: NonNullable<JobRequest['sites']>,
-  before: JobOrders['avoid'],
+  before: JobControl['avoid'],
 ): void {
   const { changed } = turn.view.get('jobOrders', job.id)!
   const contracts = openContracts(turn, job)

@@ -22,7 +22,7 @@ const resultTriesMax = 12
 const resultRetryMsMin = 1_000
 const resultRetryMsMax = 60_000
 
-export function askResult(turn: Turn, { job, task, tranche, host, report }: HomeTask): void {
+export function fetchResult(turn: Turn, { job, task, tranche, host, report }: HomeTask): void {
   if (!report) return
   turn.effects.push({ kind: 'takeResult', job, task, tranche, host, tree: report.tree })
 }
@@ -141,5 +141,5 @@ function abandonResult(turn: Turn, { job, task, tranche, host, detail }: HomeTas
 
 export function onResultRetry(turn: Turn, key: string): void {
   const known = turn.view.get('homeTasks', key)
-  if (known?.state === 'returning') askResult(turn, known)
+  if (known?.state === 'returning') fetchResult(turn, known)
 }

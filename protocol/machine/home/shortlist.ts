@@ -8,26 +8,26 @@ import { formatCredits, zeroMicrocredits, type Microcredits } from '../../base/u
 import type { JobDocument } from '../../rules/jobs/job.ts'
 import { needsOf } from '../../rules/jobs/needs.ts'
 import { compileRank, compileRequirement, type Attributes } from '../../rules/jobs/requirements.ts'
-import { mayGo } from '../../rules/jobs/users/account-map.ts'
+import { mayExport } from '../../rules/jobs/users/account-map.ts'
 import { allocationNamed } from '../../rules/jobs/users/allowance.ts'
 import {
   compareCandidates,
   sealAnnouncement,
-  unfit,
+  ineligibilityOf,
   type Candidate,
-  type Unfit,
-  type UnfitReason,
+  type Ineligibility,
+  type IneligibleReason,
 } from '../../rules/market/announce.ts'
 import {
-  askedAttributes,
-  askedPrice,
+  priceAttributes,
+  currentPriceOf,
   offerAttributes,
   type ClusterOffer,
-  type KeptOffer,
+  type StoredOffer,
 } from '../../rules/market/offer.ts'
 import { pricedTask } from '../../rules/market/prices.ts'
 import { isFrozen } from '../ledger/evidence.ts'
-import { isThere } from '../links/reach.ts'
+import { mayBeReachable } from '../links/reach.ts'
 import { whyNoWorkWith } from '../links/readiness.ts'
 import type { Auction, AuctionEntry, Unnamed } from '../model/home-records.ts'
 import type { Turn } from '../model/turn.ts'
@@ -36,8 +36,8 @@ import { ownTaskCap } from './prices/local-price.ts'
 import { taskCapOf } from './prices/task-cap.ts'
 import { grantFor, openContracts, payableFor } from './records.ts'
 import { withoutRefusers } from './refusals.ts'
-import { standingOf } from './reputation.ts'
-import { restOfAllocations } from './users/allocations.ts'
+import { reputationOf } from './reputation.ts'
+import { whyAllocationSuspended } from './users/allocations.ts'
 import { allowanceFor } from './users/allowances.ts'
 
 export type Entries = Record<string, AuctionEntry>
@@ -83,9 +83,9 @@ export interface Shortlist {
 /** [ANNOUNCE-14] Returns the sites to call, and a reason for every other site. */
 export function shortlist(turn: Turn, auctionRequest: AuctionRequest): Shortlist {
   const entries: Entries = {}
-  const unnamed: { [reason in UnfitReason]?: number } = {}
+  const unnamed: { [reason in IneligibleReason]?: number } = {}
   let named = 0
-  const exclude = (site: SiteName, why: Unfit): void => {
+  const exclude = (site: SiteName, why: Ineligibility): void => {
     if (named++ < limits.unfitSitesNamed) entries[site] = { kind: 'unfit', ...why }
     else unnamed[why.reason] = (unnamed[why.reason] ?? 0) + 1
   }
@@ -121,7 +121,7 @@ export function shortlist(turn: Turn, auctionRequest: AuctionRequest): Shortlist
 }
 
 type Judged = { readonly site: SiteName } & (
-  | { readonly why: Unfit; readonly candidate?: undefined }
+  | { readonly why: Ineligibility; readonly candidate?: undefined }
   | { readonly why?: undefined; readonly candidate: Candidate }
 )
 
@@ -151,13 +151,13 @@ export function* judged(turn: Turn, auctionRequest: AuctionRequest): Iterable<Ju
     const why =
       compiled && !compiled.ok
         ? { reason: 'requirements' as const, detail: compiled.refusal.detail }
-        : unfit(document, requirement, budgetLeft, candidate)
+        : ineligibilityOf(document, requirement, budgetLeft, candidate)
     yield why ? { site, why: namingAllowance(turn, auctionRequest, why) } : { site, candidate }
   }
 }
 
 /** Names the allowance in the reason if it, rather than the job's budget, limits `budgetLeft`. */
-function namingAllowance(turn: Turn, { document, budgetLeft }: AuctionRequest, why: Unfit): Unfit {
+function namingAllowance(turn: Turn, { document, budgetLeft }: AuctionRequest, why: Ineligibility): Ineligibility {
   const found = why.reason === 'budget' ? allowanceFor(turn, document) : undefined
   if (found?.standing.left !== budgetLeft) return why
   const detail =
@@ -182,12 +182,12 @@ export function isRuledOut(
   const compiled =
     document.requirements === '' ? undefined : compileRequirement(document.requirements)
   if (compiled && !compiled.ok) return true
-  const why = unfit(document, compiled?.value, budgetLeft, candidateOf(turn, document, cached))
+  const why = ineligibilityOf(document, compiled?.value, budgetLeft, candidateOf(turn, document, cached))
   return why !== undefined && ruledOutByJob.has(why.reason)
 }
 
 /** Reasons that follow from the job's request. Others may have changed since the cached offer. */
-const ruledOutByJob: ReadonlySet<UnfitReason> = new Set([
+const ruledOutByJob: ReadonlySet<IneligibleReason> = new Set([
   'placement',
   'cores',
   'memory',
@@ -229,33 +229,33 @@ export function attributesOf(
   return {
     ...offerAttributes(offer),
     ...(text.includes('price_') &&
-      askedAttributes(
+      priceAttributes(
         offer,
         pricedTask(turn.self.site, document),
         turn.now,
         turn.self.people?.ownWorkPermille,
       )),
-    ...(text.includes('reputation') && { reputation_permille: standingOf(turn, offer.site) }),
+    ...(text.includes('reputation') && { reputation_permille: reputationOf(turn, offer.site) }),
   }
 }
 
-export function candidateOf(turn: Turn, document: JobDocument, cached: KeptOffer): Candidate {
+export function candidateOf(turn: Turn, document: JobDocument, cached: StoredOffer): Candidate {
   const own = cached.offer.site === turn.self.site
   const offer = own ? { ...cached.offer, ...turn.view.get('ownFigures', 'own') } : cached.offer
   const isGranted = !own && allocationNamed(turn.self.people, document) !== undefined
-  const price = askedPrice(offer, pricedTask(turn.self.site, document), turn.now)
+  const price = currentPriceOf(offer, pricedTask(turn.self.site, document), turn.now)
   return {
     offer,
     own,
-    up: isThere(turn, offer.site),
+    up: mayBeReachable(turn, offer.site),
     apart:
       whyNoWorkWith(turn, offer.site) ??
-      (isGranted ? restOfAllocations(turn, grantFor(turn, document)) : undefined),
+      (isGranted ? whyAllocationSuspended(turn, grantFor(turn, document)) : undefined),
     rank: rankOf(turn, document, offer),
     attributes: attributesOf(turn, document, offer, document.requirements),
     mayGo:
       own ||
-      mayGo(
+      mayExport(
         turn.self.accounts,
         {
           user: document.user,

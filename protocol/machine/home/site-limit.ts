@@ -31,7 +31,7 @@ export function hasAllSites(turn: Turn, job: Job): boolean {
  * [AWARD-8] Returns the bids that may receive tasks: those of sites already in use, and those in
  * the best plan for the pending tasks within the site limit.
  */
-export function ofFewSites(
+export function withinSiteLimit(
   turn: Turn,
   job: Job,
   ranked: readonly RankedBid[],

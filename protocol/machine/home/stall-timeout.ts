@@ -12,7 +12,7 @@ const slackMs = 3_600_000
 const stopMs = 900_000
 
 /** Returns when a task of the tranche last started or finished, including this report. */
-export function movedBy(turn: Turn, tranche: HomeTranche, report: Report): number {
+export function lastProgressAt(turn: Turn, tranche: HomeTranche, report: Report): number {
   const moves =
     tranche.state.kind === 'awarded' ||
     report.tasks.some(({ task, state }) => {
@@ -24,7 +24,7 @@ export function movedBy(turn: Turn, tranche: HomeTranche, report: Report): numbe
 }
 
 /** [TRANCHE-7] Returns whether the tranche has made no progress for too long. */
-export function standsStill(turn: Turn, tranche: HomeTranche): boolean {
+export function isStalled(turn: Turn, tranche: HomeTranche): boolean {
   // Local tranches never count as stalled.
   const job = documentNow(turn.view, tranche.job)
   if (tranche.hold === '' || !job) return false

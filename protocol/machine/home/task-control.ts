@@ -11,12 +11,12 @@ import {
   type Ranges,
 } from '../../base/ranges.ts'
 import {
-  ordersOpenMax,
-  toldMax,
+  commandsOpenMax,
+  deliveriesMax,
   type HostVerb,
-  type JobOrders,
-  type Order,
-  type Told,
+  type JobControl,
+  type ControlCommand,
+  type CommandDelivery,
 } from '../model/control-records.ts'
 import type { HomeTranche, Job } from '../model/home-records.ts'
 import type { MessageOf } from '../model/messages.ts'
@@ -68,18 +68,18 @@ function inState(
 }
 
 /** Returns a host with too many unacknowledged commands to accept another, if there is one. */
-export function roomFor(
+export function backloggedHost(
   turn: Turn,
   at: readonly { readonly tranche: HomeTranche }[],
 ): SiteName | undefined {
   return at.find(
     ({ tranche: { id } }) =>
-      (turn.view.get('trancheOrders', id)?.open.length ?? 0) >= ordersOpenMax,
+      (turn.view.get('trancheOrders', id)?.open.length ?? 0) >= commandsOpenMax,
   )?.tranche.host
 }
 
 /** [CONTROL-1] Sends a control command with the tranche's next sequence number, without gaps. */
-export function order(
+export function sendControl(
   turn: Turn,
   tranche: HomeTranche,
   {
@@ -88,21 +88,21 @@ export function order(
     tasks,
   }: {
     readonly verb: HostVerb
-    readonly signal?: Order['signal']
+    readonly signal?: ControlCommand['signal']
     readonly tasks: Ranges
   },
-): Told {
+): CommandDelivery {
   const { view } = turn
   const known = view.get('trancheOrders', tranche.id) ?? { last: 0, open: [] }
-  const one: Order = { n: known.last + 1, verb, signal, tasks: formatRanges(tasks) }
+  const one: ControlCommand = { n: known.last + 1, verb, signal, tasks: formatRanges(tasks) }
   view.put('trancheOrders', tranche.id, { last: one.n, open: [...known.open, one] })
-  tellOrders(turn, tranche.id)
+  resendControl(turn, tranche.id)
   const { id, host } = tranche
   return { tranche: id, n: one.n, host, tasks: one.tasks, state: 'sent', words: '' }
 }
 
 /** [CONTROL-2] Sends the unacknowledged commands, and resends them every five seconds. */
-export function tellOrders(turn: Turn, id: TrancheId): void {
+export function resendControl(turn: Turn, id: TrancheId): void {
   const tranche = turn.view.get('homeTranches', id)
   const control = turn.view.get('trancheOrders', id)
   if (!control) return
@@ -170,7 +170,7 @@ function resynchronize(turn: Turn, { id, job }: HomeTranche, through: number): v
 function unmarkRequeued(
   turn: Turn,
   { job }: HomeTranche,
-  open: readonly Order[],
+  open: readonly ControlCommand[],
   number: number,
 ): void {
   const control = turn.view.get('jobOrders', job)
@@ -186,15 +186,15 @@ function unmarkRequeued(
 function noteDelivery(
   turn: Turn,
   job: JobId,
-  delivery: Pick<Told, 'tranche' | 'n' | 'state' | 'words'>,
+  delivery: Pick<CommandDelivery, 'tranche' | 'n' | 'state' | 'words'>,
 ): void {
   const control = turn.view.get('jobOrders', job)
   if (!control) return
   const { tranche, n, state, words: reason } = delivery
-  const history: JobOrders['heard'] = control.heard.map((one) => ({
+  const history: JobControl['heard'] = control.heard.map((one) => ({
     ...one,
     told: one.told
-      .slice(0, toldMax)
+      .slice(0, deliveriesMax)
       .map((old) =>
         old.tranche === tranche && old.n === n ? { ...old, state, words: reason } : old,
       ),

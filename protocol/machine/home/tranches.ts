@@ -36,7 +36,7 @@ import type {
 import type { Ack } from '../model/messages.ts'
 import { taskKey } from '../model/tables.ts'
 import { change, count, isUp, send, sendBehind, setTimer, type Turn } from '../model/turn.ts'
-import { leftInTime, lookInTime } from './deadlines.ts'
+import { leftInTime, scheduleStartCheck } from './deadlines.ts'
 import { inheritedInputs } from './inherited-inputs.ts'
 import { leaseUntil, renewWithHeartbeats } from './leases.ts'
 import { oweProof } from './proofs.ts'
@@ -151,7 +151,7 @@ function commitTranche(turn: Turn, id: ContractId, requested: number): number {
   const reserved = clampMicrocredits(job.reserved + cap)
   changeJob(turn, job.id, { waiting: rest, reserved })
   setTimer(turn, `lease/${tranche.id}`, now + self.market.awardWithinSeconds * 1000)
-  lookInTime(turn, contract)
+  scheduleStartCheck(turn, contract)
   sendDocuments(turn, tranche.id)
   return rangesSize(tasks)
 }
@@ -234,7 +234,7 @@ export function renew(turn: Turn, tranche: HomeTranche): void {
 }
 
 /** Removes tasks from a tranche and requeues them. */
-export function takeBackTasks(
+export function recallTasks(
   turn: Turn,
   tranche: HomeTranche,
   tasks: Ranges,

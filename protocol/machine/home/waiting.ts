@@ -17,13 +17,13 @@ import {
 import { waitStateOf, type Parent, type WaitState } from '../../rules/jobs/dependency.ts'
 import type { JobDocument } from '../../rules/jobs/job.ts'
 import type { Wait } from '../../rules/jobs/wait-reason.ts'
-import { noOrders, type JobOrders } from '../model/control-records.ts'
+import { emptyJobControl, type JobControl } from '../model/control-records.ts'
 import { documentNow, splitPlaceable } from '../model/current-job.ts'
 import type { EventOf } from '../model/events.ts'
 import type { Job } from '../model/home-records.ts'
 import { taskKey } from '../model/tables.ts'
 import { change, count, setTimer, type Turn } from '../model/turn.ts'
-import { askInputs, inherits, noteFailure, noteInputs } from './inherited-inputs.ts'
+import { requestInputs, inherits, noteFailure, noteInputs } from './inherited-inputs.ts'
 import { changeJob, documentOf, dropWaiting, isOver, unplaced } from './records.ts'
 
 export const waitMsMax = 366 * 86_400_000
@@ -33,7 +33,7 @@ const mergeTriesMax = 10
  * [JOB-12] Returns why the dependencies or begin time are invalid, if they are. Cycles cannot
  * occur.
  */
-export function wrongWait(
+export function checkWait(
   turn: Turn,
   document: Pick<JobDocument, 'after' | 'begin_ms' | 'tasks'>,
 ): string | undefined {
@@ -72,7 +72,7 @@ export function beginWaiting(turn: Turn, id: JobId): void {
   const job = turn.view.get('jobs', id)
   if (!waits || !job) return
   const held = document.hold === 1 ? job.waiting : emptyRanges
-  const known = turn.view.get('jobOrders', id) ?? noOrders
+  const known = turn.view.get('jobOrders', id) ?? emptyJobControl
   turn.view.put('jobOrders', id, { ...known, ready: emptyRanges, held })
   updateWaiting(turn, id)
 }
@@ -106,7 +106,7 @@ export function updateWaiting(turn: Turn, id: JobId): void {
   const pending = subtractRanges(unplaced(job), before.ready)
   const state = waitStateNow(turn, job, pending)
   const inheriting = rangesSize(state.ready) > 0 && inherits(documentOf(turn, id))
-  if (inheriting) askInputs(turn, id, state.ready)
+  if (inheriting) requestInputs(turn, id, state.ready)
   const ready = inheriting ? before.ready : addRanges(before.ready, state.ready)
   if (rangesSize(state.dead) > 0) dropWaiting(turn, job, state.words, state.dead)
   const left = view.get('jobs', id)!
@@ -168,7 +168,7 @@ export function onWaitDue(turn: Turn, id: JobId): void {
 }
 
 /** Makes tasks eligible once their merged inputs are ready. */
-export function onInputsLaid(turn: Turn, event: EventOf<'inputsLaid'>): void {
+export function onInputsMerged(turn: Turn, event: EventOf<'inputsLaid'>): void {
   const job = turn.view.get('jobs', event.job)
   const control = turn.view.get('jobOrders', event.job)
   if (job?.state.kind !== 'open' || !control) return
@@ -181,7 +181,7 @@ export function onInputsLaid(turn: Turn, event: EventOf<'inputsLaid'>): void {
   updateWaiting(turn, job.id)
 }
 
-export function onInputsNotLaid(turn: Turn, event: EventOf<'inputsNotLaid'>): void {
+export function onInputsMergeFailed(turn: Turn, event: EventOf<'inputsNotLaid'>): void {
   const job = turn.view.get('jobs', event.job)
   const control = turn.view.get('jobOrders', event.job)
   if (job?.state.kind !== 'open' || !control) return
@@ -226,7 +226,7 @@ function waitStateNow(
   }
 }
 
-function waitText(control: JobOrders, { dead, words: message }: WaitState): string {
+function waitText(control: JobControl, { dead, words: message }: WaitState): string {
   if (rangesSize(dead) > 0) return message
   const isHeld = rangesSize(control.held) > 0
   if (message === '') return isHeld ? 'held until released by its owner' : ''
@@ -295,7 +295,7 @@ export function wakeChildren(turn: Turn, id: JobId): void {
     noteBegun(turn, id)
     for (const child of children.jobs) wake(turn, child)
   }
-  if (job && isOverNow) wakeLine(turn, documentOf(turn, id))
+  if (job && isOverNow) wakeSingleton(turn, documentOf(turn, id))
 }
 
 function wake(turn: Turn, child: JobId): void {
@@ -306,7 +306,7 @@ function wake(turn: Turn, child: JobId): void {
 }
 
 /** Wakes the oldest open job with this owner and name, the only one that can be next. */
-export function wakeLine(turn: Turn, document: Pick<JobDocument, 'key' | 'name'>): void {
+export function wakeSingleton(turn: Turn, document: Pick<JobDocument, 'key' | 'name'>): void {
   const singleton = singletonKey(document)
   const known = turn.view.get('children', singleton)
   if (!known) return

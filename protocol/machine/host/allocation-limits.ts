@@ -2,7 +2,7 @@
 
 import type { Sid, SiteName } from '../../base/ids.ts'
 import { clampMicrocredits, formatCredits } from '../../base/units.ts'
-import { wantedLimit } from '../ledger/credit-limits.ts'
+import { desiredLimit } from '../ledger/credit-limits.ts'
 import { isFrozen } from '../ledger/evidence.ts'
 import type { SpendingReader } from '../ledger/spending.ts'
 import type { Turn } from '../model/turn.ts'
@@ -21,7 +21,7 @@ export function owedByAuthority(
 }
 
 /** Returns how much more this host accepts on an allocation and why, or undefined if unlimited. */
-export function authorityRoom(
+export function authorityHeadroom(
   turn: Turn,
   grant: Sid,
 ): { readonly left: bigint; readonly detail: string } | undefined {
@@ -46,7 +46,7 @@ function limitOf(turn: Turn, authority: SiteName): bigint | undefined {
   if (authority === self.site) return allocations?.get(authority)
   const isRefused = view.get('departed', authority) || view.get('blocked', authority)
   if (isRefused || isFrozen(view, authority)) return 0n
-  return allocations?.get(authority) ?? allocations?.get('*') ?? wantedLimit(turn, authority).limit
+  return allocations?.get(authority) ?? allocations?.get('*') ?? desiredLimit(turn, authority).limit
 }
 
 /** Holds that are only requested do not count, because each is checked when it is answered. */

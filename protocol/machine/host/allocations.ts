@@ -24,7 +24,7 @@ import {
   type StatementOf,
 } from '../../rules/ledger/statement.ts'
 import { openHead, policyOf } from '../../rules/ledger/tables.ts'
-import { isOfPresentEpoch } from '../links/epoch-start.ts'
+import { isOfCurrentEpoch } from '../links/epoch-start.ts'
 import type { EventOf } from '../model/events.ts'
 import type { MessageOf } from '../model/messages.ts'
 import type { CoreTables } from '../model/tables.ts'
@@ -79,7 +79,7 @@ export function onHoldProof(turn: Turn, from: SiteName, message: MessageOf<'hold
   // [GRANT-3] After a new epoch, the home's log may be missing past spending. The hosts that know
   // about that spending have closed the previous sequence.
   const grant = view.get('ledgerGrants', view.get('ledgerHolds', message.hold)?.grant ?? '')
-  const isComplete = member.epoch === 1 || (grant !== undefined && isOfPresentEpoch(view, grant))
+  const isComplete = member.epoch === 1 || (grant !== undefined && isOfCurrentEpoch(view, grant))
   const closedBy = isComplete
     ? []
     : [...view.entries('ledgerMembers')]

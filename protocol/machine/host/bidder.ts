@@ -5,15 +5,15 @@
 import { zeroMicrocredits } from '../../base/units.ts'
 import { creditLimit, exposure } from '../../rules/ledger/ledger.ts'
 import type { Announcement } from '../../rules/market/announce.ts'
-import type { BidRoom } from '../../rules/market/bid.ts'
+import type { BidCapacity } from '../../rules/market/bid.ts'
 import { smallTask } from '../../rules/market/prices.ts'
 import type { BidderResponse } from '../model/events.ts'
-import type { OpenQuestion } from '../model/host-records.ts'
+import type { OpenQuery } from '../model/host-records.ts'
 import { openBidKey } from '../model/tables.ts'
 import { setTimer, type Turn } from '../model/turn.ts'
 import { capacityIn, coresLeft } from './capacity.ts'
-import { payerStandingOf } from './payment-history.ts'
-import { askedFor, loadFactor, type AskedPrice } from './prices.ts'
+import { payerReputationOf } from './payment-history.ts'
+import { priceForTask, loadFactor, type TaskPrice } from './prices.ts'
 
 /**
  * [BIDDER-4] Limits on open queries. The per-home limit keeps one member from starving the others.
@@ -23,15 +23,15 @@ const queriesPerHomeMax = 25
 /** [BIDDER-2] Maximum time to wait for the program's response. */
 const responseMsMax = 2_000
 
-export function answerMsFor({ window_ms }: Announcement): number {
+export function responseMsFor({ window_ms }: Announcement): number {
   return Math.min(responseMsMax, Math.max(1, Math.floor(window_ms / 2)))
 }
 
 /** Sends a query to the pricing program. Returns false if too many queries are open. */
-export function askBidder(
+export function queryBidder(
   turn: Turn,
   call: Announcement,
-  known: { readonly room: BidRoom; readonly price: AskedPrice },
+  known: { readonly room: BidCapacity; readonly price: TaskPrice },
 ): boolean {
   const { view, self, now } = turn
   const { home } = call
@@ -39,7 +39,7 @@ export function askBidder(
   const ofHome = open.filter(([, query]) => query.home === home)
   if (open.length >= queriesMax || ofHome.length >= queriesPerHomeMax) return false
   const key = openBidKey(home, call.auction)
-  const responseMs = answerMsFor(call)
+  const responseMs = responseMsFor(call)
   view.put('openQuestions', key, { home, call })
   setTimer(turn, `bidder/${key}`, now + responseMs)
   const about = {
@@ -53,14 +53,14 @@ export function askBidder(
     ...siteNow(turn, known.price),
     owes: exposure(view, self.site, home),
     mayOwe: creditLimit(view, self.site, home),
-    reputation: payerStandingOf(turn, home),
+    reputation: payerReputationOf(turn, home),
     answerMs: responseMs,
   }
   turn.effects.push({ kind: 'askBidder', question: key, about })
   return true
 }
 
-function siteNow(turn: Turn, { row, rates }: AskedPrice) {
+function siteNow(turn: Turn, { row, rates }: TaskPrice) {
   const capacity = capacityIn(turn, row.queue)
   return {
     row: row.name,
@@ -73,14 +73,14 @@ function siteNow(turn: Turn, { row, rates }: AskedPrice) {
 }
 
 /** Key of the query for the price in the local offer. */
-export const offerQuestion = 'offer'
+export const offerQueryKey = 'offer'
 const offerQueryIntervalMs = 30_000
 
 /**
  * [BIDDER-5] Queries the price for the offer, by which homes exclude sites. The query describes a
  * small task from an unnamed site, so that a program that handles only calls can respond.
  */
-export function askForOffer(turn: Turn): void {
+export function queryOfferPrice(turn: Turn): void {
   const { view, self, now } = turn
   const known = view.get('offerFactor', 'own')
   if (self.market.bidderFails === undefined || !view.get('capacity', 'own')) return
@@ -94,13 +94,13 @@ export function askForOffer(turn: Turn): void {
     gpus: 0,
     walltimeSeconds: 3_600,
     slots: coresLeft(turn) > 0 ? 1 : 0,
-    ...siteNow(turn, askedFor(turn, smallTask)),
+    ...siteNow(turn, priceForTask(turn, smallTask)),
     owes: zeroMicrocredits,
     mayOwe: zeroMicrocredits,
     reputation: 500,
     answerMs: responseMsMax,
   } as const
-  turn.effects.push({ kind: 'askBidder', question: offerQuestion, about })
+  turn.effects.push({ kind: 'askBidder', question: offerQueryKey, about })
 }
 
 /** Any response other than a factor leaves the price to the load. */
@@ -127,7 +127,7 @@ export function programFactor({ self, view }: Turn): number | undefined {
   return view.get('offerFactor', 'own')?.factorPermille
 }
 
-export function closeQuestion(turn: Turn, key: string): OpenQuestion | undefined {
+export function closeQuery(turn: Turn, key: string): OpenQuery | undefined {
   const query = turn.view.get('openQuestions', key)
   if (!query) return undefined
   turn.view.remove('openQuestions', key)

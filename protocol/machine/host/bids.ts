@@ -12,10 +12,10 @@ import { capFor } from '../../rules/ledger/tariff.ts'
 import { readAnnouncement, type Announcement } from '../../rules/market/announce.ts'
 import {
   considerAnnouncement,
-  sealBidAnswer,
+  sealBidResponse,
   type BidRefusalReason,
   type BidResponse,
-  type BidRoom,
+  type BidCapacity,
   type HostState,
 } from '../../rules/market/bid.ts'
 import type { ChosenAccount } from '../../rules/market/contract.ts'
@@ -29,8 +29,8 @@ import type { MessageOf } from '../model/messages.ts'
 import { openBidKey } from '../model/tables.ts'
 import { count, isUp, send, setTimer, type Turn } from '../model/turn.ts'
 import { accountOf } from './accounts.ts'
-import { authorityRoom } from './allocation-limits.ts'
-import { answerMsFor, askBidder, closeQuestion } from './bidder.ts'
+import { authorityHeadroom } from './allocation-limits.ts'
+import { responseMsFor, queryBidder, closeQuery } from './bidder.ts'
 import { whyBlocked } from './blocks.ts'
 import {
   capacityIn,
@@ -43,7 +43,7 @@ import {
 } from './capacity.ts'
 import { exposedTo } from './exposure.ts'
 import { stateForGuest } from './guest-capacity.ts'
-import { askedFor, loadFactor, noPrices, postAsked, type AskedPrice } from './prices.ts'
+import { priceForTask, loadFactor, noPrices, publishOnDemand, type TaskPrice } from './prices.ts'
 import { queueSeconds } from './queue.ts'
 import { noteCall, noteOutcome } from './recent-calls.ts'
 import { tasksLeft } from './refusals.ts'
@@ -67,16 +67,16 @@ export function onAnnounce(turn: Turn, from: SiteName, message: MessageOf<'annou
   if (bidderFails === undefined || from === turn.self.site) {
     return bid(turn, call, considered.value, { by: 'load' })
   }
-  if (askBidder(turn, call, considered.value)) return undefined
+  if (queryBidder(turn, call, considered.value)) return undefined
   return bidWithoutProgram(turn, call, considered.value, 'too many open queries')
 }
 
 interface Considered {
-  readonly price: AskedPrice
+  readonly price: TaskPrice
   readonly factorPermille: number
   /** The price list row that the pricing program selected. */
   readonly chosen: string | undefined
-  readonly room: BidRoom
+  readonly room: BidCapacity
   readonly account: ChosenAccount | undefined
 }
 
@@ -96,7 +96,7 @@ function consider(
     return refuse({ reason: call.owner ? 'account' : 'credit', detail: blocked })
   }
   const task = taskOf(call)
-  const price = askedFor(turn, task, chosen)
+  const price = priceForTask(turn, task, chosen)
   const factorPermille =
     programFactor ?? loadFactor(turn, price.rates.factor_permille_max, price.row.queue)
   // Tariffs for GPU tasks and for program-selected rows are published with the bid.
@@ -120,11 +120,11 @@ function consider(
 }
 
 /** [BIDDER-3] Reapplies the bidding rules, because the state may have changed during the query. */
-export function onBidderAnswered(
+export function onBidderResponse(
   turn: Turn,
   { question: query, answer: response }: Pick<EventOf<'bidderAnswered'>, 'question' | 'answer'>,
 ): void {
-  const call = closeQuestion(turn, query)?.call
+  const call = closeQuery(turn, query)?.call
   if (!call || !isUp(turn, call.home)) return undefined
   const programPrice: ProgramPrice = response.kind === 'price' ? response : {}
   const problem = response.kind === 'nothing' ? response.why : checkPrice(turn, call, programPrice)
@@ -149,7 +149,7 @@ function checkPrice(
   call: Announcement,
   { factorPermille = 0, row }: ProgramPrice,
 ): string | undefined {
-  const price = askedFor(turn, taskOf(call), row)
+  const price = priceForTask(turn, taskOf(call), row)
   if (row !== undefined && price.row.name !== row) return `price list row "${row}" does not exist`
   const max = price.rates.factor_permille_max
   if (factorPermille <= max) return undefined
@@ -158,8 +158,8 @@ function checkPrice(
 
 export function onBidderLate(turn: Turn, query: string): void {
   const call = turn.view.get('openQuestions', query)?.call
-  const why = call ? `no response within ${answerMsFor(call)} ms` : ''
-  onBidderAnswered(turn, { question: query, answer: { kind: 'nothing', why } })
+  const why = call ? `no response within ${responseMsFor(call)} ms` : ''
+  onBidderResponse(turn, { question: query, answer: { kind: 'nothing', why } })
 }
 
 /** [BIDDER-2] Bids or refuses after a failure of the pricing program, as configured. */
@@ -185,7 +185,7 @@ function bid(
 ): void {
   const { self, now } = turn
   const { rates } = price
-  const tariff = price.sid === undefined ? postAsked(turn, taskOf(call), rates) : ok(price.sid)
+  const tariff = price.sid === undefined ? publishOnDemand(turn, taskOf(call), rates) : ok(price.sid)
   if (!tariff.ok) return refuseCall(turn, call, tariff.refusal, { by: 'rules' })
   const response: BidResponse = {
     kind: 'bid',
@@ -200,7 +200,7 @@ function bid(
     queue_seconds: room.queueSeconds,
     valid_seconds: self.market.bidValidSeconds,
   }
-  const note = sealBidAnswer(response, self.signer.statement)
+  const note = sealBidResponse(response, self.signer.statement)
   const expiresEpochMs = now + self.market.bidValidSeconds * 1000
   const key = openBidKey(call.home, call.auction)
   const { cores, memory_mib: memoryMib, walltime_seconds: walltimeSeconds } = call
@@ -266,7 +266,7 @@ function refuseCall(
   const { self } = turn
   const { auction } = call
   const head = { fed: self.federation, auction, host: self.site }
-  const note = sealBidAnswer({ kind: 'refusal', ...head, ...refusal }, self.signer.statement)
+  const note = sealBidResponse({ kind: 'refusal', ...head, ...refusal }, self.signer.statement)
   count(turn, `call_refused_${refusal.reason}`)
   noteCall(turn, call, { ...decided, outcome: { kind: 'refused', ...refusal } })
   send(turn, call.home, { kind: 'answer', note, tariff: '' })
@@ -292,7 +292,7 @@ function hostStateFor(
   const exposed = frozen ?? exposedTo(turn, home)
   const paid = payable(turn, home, call)
   const headroom =
-    call.grant === undefined || home === self.site ? undefined : authorityRoom(turn, call.grant)
+    call.grant === undefined || home === self.site ? undefined : authorityHeadroom(turn, call.grant)
   const limited = headroom && headroom.left < paid ? headroom : undefined
   const left = (limited?.left ?? paid) - bids.worth
   return {

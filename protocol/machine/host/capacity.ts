@@ -4,12 +4,12 @@
 
 import type { SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
-import type { Holdings } from '../../rules/jobs/needs.ts'
+import type { SiteResources } from '../../rules/jobs/needs.ts'
 import type { HostContract } from '../model/host-records.ts'
 import type { CapacityRecord } from '../model/tables.ts'
 import type { Turn } from '../model/turn.ts'
-import { placesOf, takesRoom } from './records.ts'
-import { whyNoWorkTaken } from './refusals.ts'
+import { slotsUsedBy, usesCapacity } from './records.ts'
+import { whyAutoDrained } from './refusals.ts'
 
 export interface Committed {
   readonly cores: number
@@ -23,10 +23,10 @@ interface Load {
 }
 
 /** Selects the bids and contracts to count. */
-export type Counts = (one: { readonly home: SiteName; readonly queue?: string }) => boolean
+export type LoadFilter = (one: { readonly home: SiteName; readonly queue?: string }) => boolean
 
 /** Selects those in a queue named by the price list, or all others if no queue is given. */
-export function inQueue(queue?: string): Counts {
+export function inQueue(queue?: string): LoadFilter {
   return (one) => one.queue === queue
 }
 
@@ -50,9 +50,9 @@ export function capacityIn(
 }
 
 /** Returns the cores and memory of gridnode tasks that the scheduler already counts as used. */
-function seenRunning({ view }: Pick<Turn, 'view'>, filter: Counts): Load {
+function seenRunning({ view }: Pick<Turn, 'view'>, filter: LoadFilter): Load {
   const seen: Load = { cores: 0, memoryMib: 0 }
-  for (const contract of view.those('hostContracts', takesRoom)) {
+  for (const contract of view.those('hostContracts', usesCapacity)) {
     if (!filter(contract)) continue
     seen.cores += contract.running * contract.cores
     seen.memoryMib += contract.running * contract.memoryMib
@@ -61,7 +61,7 @@ function seenRunning({ view }: Pick<Turn, 'view'>, filter: Counts): Load {
 }
 
 /** Sums the open bids, unfinished tasks and idle slots of open contracts. */
-export function committed(turn: Turn, filter: Counts = inQueue()): Committed {
+export function committed(turn: Turn, filter: LoadFilter = inQueue()): Committed {
   const { view, now } = turn
   let [cores, memoryMib, bids] = [0, 0, 0]
   for (const [, bid] of view.entries('openBids')) {
@@ -71,7 +71,7 @@ export function committed(turn: Turn, filter: Counts = inQueue()): Committed {
     cores += bid.slots * bid.cores
     memoryMib += bid.slots * bid.memoryMib
   }
-  for (const contract of view.those('hostContracts', takesRoom)) {
+  for (const contract of view.those('hostContracts', usesCapacity)) {
     if (!filter(contract)) continue
     const slots = slotsTaken(contract, now)
     cores += slots * contract.cores
@@ -83,7 +83,7 @@ export function committed(turn: Turn, filter: Counts = inQueue()): Committed {
 /** Every running task occupies a slot, even if earlier tasks were short enough to share one. */
 function slotsTaken(contract: HostContract, now: number): number {
   const idle = contract.open && contract.reservedUntilEpochMs > now ? contract.kept : 0
-  return Math.max(placesOf(contract), idle, contract.running)
+  return Math.max(slotsUsedBy(contract), idle, contract.running)
 }
 
 /** Returns the cores that are neither used nor committed. Negative if tasks are already queued. */
@@ -107,7 +107,7 @@ export function leftByOthers(turn: Turn, queue?: string): Load {
 }
 
 /** Returns the site's total resources according to its latest capacity record. */
-export function holdingsOf(capacity: CapacityRecord): Holdings {
+export function holdingsOf(capacity: CapacityRecord): SiteResources {
   const { coresTotal, coresPerTaskMax, memoryMibPerTaskMax, largest, more } = capacity
   return {
     coresTotal,
@@ -134,7 +134,7 @@ export function gpusLeft(turn: Turn, queue?: string): number {
   for (const [, bid] of view.entries('openBids')) {
     if (bid.expiresEpochMs > now && filter(bid)) reserved += bid.slots * (bid.gpus ?? 0)
   }
-  for (const contract of view.those('hostContracts', takesRoom)) {
+  for (const contract of view.those('hostContracts', usesCapacity)) {
     if (!filter(contract)) continue
     const { gpus = 0 } = contract
     running += contract.running * gpus
@@ -150,7 +150,7 @@ export function isDraining(turn: Turn): boolean {
   return (
     turn.self.draining ||
     turn.view.get('drained', 'own') !== undefined ||
-    whyNoWorkTaken(turn) !== undefined
+    whyAutoDrained(turn) !== undefined
   )
 }
 

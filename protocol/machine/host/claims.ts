@@ -8,7 +8,7 @@ import { rangesHave, rangesValues, subtractRanges } from '../../base/ranges.ts'
 import {
   chargeable,
   meterCommitment,
-  mostUsage,
+  maxUsage,
   nothingRan,
   type TaskReport,
   type UsageTotal,
@@ -17,14 +17,14 @@ import { chargeFor } from '../../rules/ledger/holds.ts'
 import type { HoldRecord } from '../../rules/ledger/tables.ts'
 import { issue } from '../ledger/delivery.ts'
 import { noteFinalUsage } from '../ledger/notices.ts'
-import { keepDocuments } from '../ledger/retained-documents.ts'
+import { retainDocuments } from '../ledger/retained-documents.ts'
 import type { HostTranche } from '../model/host-records.ts'
 import { taskKey } from '../model/tables.ts'
 import { change, count, setTimer, type Turn } from '../model/turn.ts'
 import { watchClaim } from './clause.ts'
 import { closeIfOver } from './contracts.ts'
-import { leaseLives, reportOfTask, resultsTaken } from './records.ts'
-import { forgetOrders } from './task-control.ts'
+import { isLeaseValid, reportOfTask, resultsTaken } from './records.ts'
+import { deleteCommands } from './task-control.ts'
 
 /** `issue`, or `issueUnchecked` for a peer that an operator has abandoned. */
 type Issue = typeof issue
@@ -46,7 +46,7 @@ export function claimIfDue(turn: Turn, id: TrancheId): void {
   }
   // [CONTRACT-4] Claim only under a valid lease, or after the home has ended the lease.
   const mayClaim =
-    leaseLives(turn, tranche) || tranche.directive === 'stop' || tranche.directive === 'lapsed'
+    isLeaseValid(turn, tranche) || tranche.directive === 'stop' || tranche.directive === 'lapsed'
   if (mayClaim) claim(turn, tranche, tranche.hold)
 }
 
@@ -66,7 +66,7 @@ function claim(turn: Turn, tranche: HostTranche, hold: Sid): void {
     record.claimedFinal === 1 ||
     claimFinally(turn, tranche, { record, ran, meter: meterCommitment(tranche.salt, tasks) })
   if (!issued) return claimLater(turn, tranche)
-  keepDocuments(turn, tranche, tasks)
+  retainDocuments(turn, tranche, tasks)
   setTimer(turn, `claim/${tranche.id}`, undefined)
   change(turn, 'hostTranches', tranche.id, { phase: 'claimed' })
   turn.toReport.add(tranche.id)
@@ -104,7 +104,7 @@ function claimFinally(
   },
 ): boolean {
   const { view } = turn
-  const usage = mostUsage(ran, record.used)
+  const usage = maxUsage(ran, record.used)
   const amount = chargeFor(view, record, usage)
   const issued = issueBy(turn, {
     kind: 'usage',
@@ -193,11 +193,11 @@ function finishTranche(turn: Turn, tranche: HostTranche): void {
   for (const name of ['report', 'keep', 'retry', 'stop', 'meter', 'claim', 'order'] as const) {
     setTimer(turn, `${name}/${tranche.id}`, undefined)
   }
-  askRemoval(turn, tranche)
+  requestRemoval(turn, tranche)
 }
 
 /** Requests deletion of the tranche's files, and retries until it succeeds. */
-export function askRemoval(turn: Turn, { id, contract }: HostTranche): void {
+export function requestRemoval(turn: Turn, { id, contract }: HostTranche): void {
   setTimer(turn, `retry/${id}`, turn.now + removalRetryMs)
   turn.effects.push({ kind: 'removeTranche', tranche: id, contract })
 }
@@ -214,7 +214,7 @@ export function onTrancheRemoved(turn: Turn, id: TrancheId): void {
     view.remove('hostTasks', taskKey(id, task))
   }
   view.remove('hostTranches', id)
-  forgetOrders(turn, id)
+  deleteCommands(turn, id)
   const contract = view.get('hostContracts', tranche.contract)
   if (!contract) return
   change(turn, 'hostContracts', contract.id, {
@@ -226,7 +226,7 @@ export function onTrancheRemoved(turn: Turn, id: TrancheId): void {
 }
 
 /** [CLAIM-3] Abandons a tranche whose home has been silent for too long or has not paid. */
-export function onKeepEnded(turn: Turn, id: TrancheId): void {
+export function onRetentionEnded(turn: Turn, id: TrancheId): void {
   const tranche = turn.view.get('hostTranches', id)
   if (!tranche || tranche.phase === 'settled') return
   const lastSeenEpochMs = turn.view.get('pulsesAnswered', tranche.home)?.sentEpochMs ?? 0

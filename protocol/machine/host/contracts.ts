@@ -14,7 +14,7 @@ import { isFrozen } from '../ledger/evidence.ts'
 import type { HostContract, HostTranche } from '../model/host-records.ts'
 import { openBidKey } from '../model/tables.ts'
 import { change, count, setTimer, type Turn } from '../model/turn.ts'
-import { authorityRoom } from './allocation-limits.ts'
+import { authorityHeadroom } from './allocation-limits.ts'
 import { onAuctionClosed } from './bids.ts'
 import { whyBlocked } from './blocks.ts'
 import { coresLeft, isDraining, memoryLeft } from './capacity.ts'
@@ -22,7 +22,7 @@ import { exposedTo } from './exposure.ts'
 import { whyNoHold } from './guest-capacity.ts'
 import { isPriceOver } from './prices.ts'
 import { noteOutcome, noteTasks } from './recent-calls.ts'
-import { forgetContract, placesOf } from './records.ts'
+import { deleteContract, slotsUsedBy } from './records.ts'
 
 /** A tranche that has not started is abandoned after this time, even if the lease is longer. */
 const unstartedSecondsMax = 600
@@ -107,7 +107,7 @@ export function answerHold(
     return decline(turn, hold.from, logged.sid, over ? 'credit' : held.refusal.reason)
   }
   const committed = { doc: hold.doc, tasks: hold.tasks }
-  takeTranche(turn, contract, { hold: logged.sid, id: trancheIdOf(logged.sid), committed })
+  acceptTranche(turn, contract, { hold: logged.sid, id: trancheIdOf(logged.sid), committed })
 }
 
 function whyDeclined(
@@ -120,7 +120,7 @@ function whyDeclined(
   }
   if (isFrozen(turn.view, hold.from)) return 'frozen'
   if (isRetired(turn.view, hold.from) || whyBlocked(turn, hold.from)) return 'credit'
-  const headroom = hold.grant === '' ? undefined : authorityRoom(turn, hold.grant)
+  const headroom = hold.grant === '' ? undefined : authorityHeadroom(turn, hold.grant)
   if (headroom && hold.amount > headroom.left) return 'credit'
   if (hold.tasks > limits.tasksPerTranche) return 'no_room'
   // The host cannot claim more than the hold, so the hold must cover the maximum cost of the tasks.
@@ -133,7 +133,7 @@ function whyDeclined(
   if (!contract.open && !fits) return 'contract_closed'
   if (isDraining(turn)) return 'draining'
   const limit = tasksCommittedMax(contract)
-  const slots = placesOf(contract, hold.tasks)
+  const slots = slotsUsedBy(contract, hold.tasks)
   if (slots > limit) return 'no_room'
   // Slots that the contract left unused were released. Using them again requires free capacity.
   const beyond = slots - (limit - contract.slots + contract.kept)
@@ -159,7 +159,7 @@ export function decline(turn: Turn, home: SiteName, hold: Sid, reason: string): 
 }
 
 /** Records a new tranche, which then waits for its documents and the home's `go`. */
-export function takeTranche(
+export function acceptTranche(
   turn: Turn,
   contract: HostContract,
   named: Pick<HostTranche, 'id' | 'hold' | 'committed'>,
@@ -214,7 +214,7 @@ function awaitsProof({ view }: Turn, id: HostContract['id']): boolean {
 
 /** Stops accepting new holds. A contract without tranches is deleted. */
 function closeAtHost(turn: Turn, contract: HostContract): void {
-  if (contract.tranches === 0) return forgetContract(turn, contract.id)
+  if (contract.tranches === 0) return deleteContract(turn, contract.id)
   const { closing: _, ...rest } = contract
   turn.view.put('hostContracts', contract.id, { ...rest, open: false })
 }
@@ -224,7 +224,7 @@ export function closeIfOver(turn: Turn, id: HostContract['id']): void {
   const contract = turn.view.get('hostContracts', id)
   if (!contract) return
   if (contract.closing && !awaitsProof(turn, id)) closeAtHost(turn, contract)
-  else if (!contract.open && contract.tranches === 0) forgetContract(turn, id)
+  else if (!contract.open && contract.tranches === 0) deleteContract(turn, id)
 }
 
 /** [CONTRACT-6] Releases idle slots when their reservation expires. */

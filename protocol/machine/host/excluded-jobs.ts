@@ -8,7 +8,7 @@ import { whyBlocked } from './blocks.ts'
 const excludedMs = 24 * 3_600_000
 
 /** Has no effect if the home has not yet sent the job that the tranche belongs to. */
-export function keepOut(turn: Turn, tranche: HostTranche, reason: string): void {
+export function excludeJob(turn: Turn, tranche: HostTranche, reason: string): void {
   const key = keyOf(turn, tranche)
   if (key === undefined) return
   turn.view.put('guestsEnded', key, { words: reason })
@@ -16,7 +16,7 @@ export function keepOut(turn: Turn, tranche: HostTranche, reason: string): void 
 }
 
 /** Returns the administrator's reason, or undefined if the job may run here. */
-export function keptOut(turn: Turn, tranche: HostTranche): string | undefined {
+export function whyExcluded(turn: Turn, tranche: HostTranche): string | undefined {
   const key = keyOf(turn, tranche)
   if (key === undefined) return undefined
   // [BLOCK-1] A call may not name the owner, but the signed job always does.
@@ -24,7 +24,7 @@ export function keptOut(turn: Turn, tranche: HostTranche): string | undefined {
   return whyBlocked(turn, tranche.home, user) ?? turn.view.get('guestsEnded', key)?.words
 }
 
-export function onKeptOutEnded(turn: Turn, key: string): void {
+export function onExclusionEnded(turn: Turn, key: string): void {
   if (turn.view.get('guestsEnded', key)) turn.view.remove('guestsEnded', key)
 }
 

@@ -8,7 +8,7 @@ import { compareBytes, type SiteName, type TrancheId } from '../../base/ids.ts'
 import type { View } from '../../base/tables.ts'
 import type { Announcement } from '../../rules/market/announce.ts'
 import type { HostState } from '../../rules/market/bid.ts'
-import { guestStartBy, whyNoGuest } from '../../rules/market/guests.ts'
+import { guestStartBy, guestBlocker } from '../../rules/market/guests.ts'
 import type { HostContract, HostTranche } from '../model/host-records.ts'
 import type { CoreTables } from '../model/tables.ts'
 import { change, setTimer, type Turn } from '../model/turn.ts'
@@ -27,7 +27,7 @@ export function stateForGuest(turn: Turn, call: Announcement, state: HostState):
   const rules = self.guests
   if (call.home === self.site) return state
   const walltimeSeconds = call.walltime_seconds
-  const outOfHours = rules && whyNoGuest(rules, walltimeSeconds, now)
+  const outOfHours = rules && guestBlocker(rules, walltimeSeconds, now)
   const startBy = earliest(
     rules && guestStartBy(rules, walltimeSeconds, now),
     priceStartBy(turn, {
@@ -66,7 +66,7 @@ export function whyNoHold(
 ): string | undefined {
   const { guests } = self
   if (!guests || home === self.site) return undefined
-  if (whyNoGuest(guests, walltimeSeconds, now) !== undefined) return 'contract_closed'
+  if (guestBlocker(guests, walltimeSeconds, now) !== undefined) return 'contract_closed'
   return guests.cores > 0 && cores > guests.cores ? 'no_room' : undefined
 }
 
@@ -93,7 +93,7 @@ export function whyTooLate(turn: Turn, tranche: HostTranche): string | undefined
   const { self, view, now } = turn
   const contract = view.get('hostContracts', tranche.contract)
   if (!contract || tranche.home === self.site) return undefined
-  const why = self.guests && whyNoGuest(self.guests, contract.walltimeSeconds, now)
+  const why = self.guests && guestBlocker(self.guests, contract.walltimeSeconds, now)
   if (why !== undefined) return `not started at ${self.site}: ${why}`
   return contractStartBy(turn, contract) !== 0
     ? undefined

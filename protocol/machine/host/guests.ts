@@ -7,7 +7,7 @@ import { clip } from '../../base/clip.ts'
 import type { EventOf } from '../model/events.ts'
 import type { HostTranche } from '../model/host-records.ts'
 import { answer, count, type Turn } from '../model/turn.ts'
-import { keepOut } from './excluded-jobs.ts'
+import { excludeJob } from './excluded-jobs.ts'
 import { stopWithNotice } from './meter.ts'
 import { finishUnstarted } from './tranches.ts'
 
@@ -18,7 +18,7 @@ export function onGuestsEndRequested(turn: Turn, event: EventOf<'guestsEndReques
   for (const id of event.tranches) {
     const tranche = view.get('hostTranches', id)
     const ended = tranche ? endGuest(turn, tranche, reason) : 0
-    if (tranche && ended > 0) keepOut(turn, tranche, reason)
+    if (tranche && ended > 0) excludeJob(turn, tranche, reason)
     tasks += ended
   }
   if (tasks > 0) count(turn, 'guests_ended')

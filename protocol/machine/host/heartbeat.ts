@@ -37,7 +37,7 @@ function isUnsettled({ phase }: HostTranche): boolean {
   return phase !== 'settled'
 }
 
-export function onHeartbeatHeard(
+export function onHeartbeatAck(
   turn: Turn,
   from: SiteName,
   { at, lease_seconds }: MessageOf<'pulse_heard'>,

@@ -3,14 +3,14 @@
 import { clip } from '../../base/clip.ts'
 import type { TrancheId } from '../../base/ids.ts'
 import { rangesValues } from '../../base/ranges.ts'
-import { meterCommitment, mostUsage, usageSoFar, type TaskReport } from '../../rules/jobs/run.ts'
+import { meterCommitment, maxUsage, usageSoFar, type TaskReport } from '../../rules/jobs/run.ts'
 import { chargeFor } from '../../rules/ledger/holds.ts'
 import { issue } from '../ledger/delivery.ts'
 import type { HostTranche } from '../model/host-records.ts'
 import { taskKey } from '../model/tables.ts'
 import { change, count, setTimer, type Turn } from '../model/turn.ts'
 import { checkExposure } from './exposure.ts'
-import { leaseLives, reportOfTask, retryMsMin } from './records.ts'
+import { isLeaseValid, reportOfTask, retryMsMin } from './records.ts'
 
 /** Longer than the time between two polls of the scheduler. */
 const unseenMs = 5_000
@@ -36,7 +36,7 @@ export function onMeter(turn: Turn, id: TrancheId): void {
   if (!runs) return
   if (exposed !== undefined) {
     stopWithNotice(turn, tranche, `stopped by ${turn.self.site}: ${exposed}`)
-  } else if (leaseLives(turn, tranche) && isSchedulerReachable(turn)) claimSoFar(turn, tranche)
+  } else if (isLeaseValid(turn, tranche) && isSchedulerReachable(turn)) claimSoFar(turn, tranche)
 }
 
 /** [METER-3] Usage is unknown while the scheduler is unreachable. */
@@ -72,7 +72,7 @@ function claimSoFar(turn: Turn, tranche: HostTranche): void {
     reports.push({ ...reportOfTask(known), started_ms })
   }
   // A task may be lost after it was claimed for, but claims must not decrease [CLAIM-5].
-  const usage = mostUsage(usageSoFar(reports, { ...contract, atMs: turn.now }), hold.used)
+  const usage = maxUsage(usageSoFar(reports, { ...contract, atMs: turn.now }), hold.used)
   const amount = chargeFor(view, hold, usage)
   if (amount <= hold.claimed) return
   const issued = issue(turn, {

@@ -10,7 +10,7 @@ import type { Turn } from '../model/turn.ts'
  * Returns 0 to 1,000, or 500 for an unknown home. Accepted claims raise the score; claims neither
  * accepted nor disputed in time lower it.
  */
-export function payerStandingOf(turn: Turn, home: SiteName): number {
+export function payerReputationOf(turn: Turn, home: SiteName): number {
   const { view, self, now } = turn
   let [kept, failed] = [0n, 0n]
   for (const [, hold] of view.entries('ledgerHolds')) {

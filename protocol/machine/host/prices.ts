@@ -12,11 +12,11 @@ import type { TariffFields } from '../../rules/ledger/statement.ts'
 import type { KnownTariff } from '../../rules/ledger/tables.ts'
 import type { BidRefusalReason } from '../../rules/market/bid.ts'
 import {
-  fits,
+  rowMatches,
   isRowOpen,
   loadFactorOf,
   offeredList,
-  otherwiseName,
+  defaultRowName,
   priceEnds,
   ratesFor,
   rowFor,
@@ -35,7 +35,7 @@ import { capacityIn, coresLeft } from './capacity.ts'
 
 export type TariffRates = Omit<TariffFields, 'rounding'>
 
-export interface AskedPrice {
+export interface TaskPrice {
   readonly row: HostPriceRow
   readonly rates: TariffRates
   /** The tariff in the local ledger with these rates. Absent if there is none yet. */
@@ -48,7 +48,7 @@ export function priceListOf({
   tariff,
 }: { readonly prices?: HostPrices | undefined } & Pick<Self, 'tariff'>): HostPrices {
   const otherwise: HostPriceRow = {
-    name: otherwiseName,
+    name: defaultRowName,
     task: tariff.task,
     core_hour: tariff.coreHour,
     gib_hour: tariff.gibHour,
@@ -96,11 +96,11 @@ export function publicPrices(turn: Pick<Turn, 'self' | 'view' | 'now'>): PriceLi
  * tariff. New `[tariff]` prices may be delayed [DELIVER-8]; the old ones apply until then. `chosen`
  * names a row that overrides the first matching one.
  */
-export function askedFor(
+export function priceForTask(
   turn: Pick<Turn, 'self' | 'view' | 'now'>,
   task: PricedTask,
   chosen?: string,
-): AskedPrice {
+): TaskPrice {
   const { self, view, now } = turn
   const list = pricesNow(turn)
   const otherwise = list.rows.at(-1)!
@@ -131,7 +131,7 @@ function keyOf(rates: TariffRates): string {
 
 /** Returns the current tariff for a small task from a site that no row names. */
 export function postedPrices(turn: Pick<Turn, 'self' | 'view' | 'now'>): KnownTariff | undefined {
-  const { sid } = askedFor(turn, smallTask)
+  const { sid } = priceForTask(turn, smallTask)
   return sid && turn.view.get('ledgerTariffs', sid)
 }
 
@@ -155,7 +155,7 @@ export function isPriceOver(turn: Turn, contract: HostContract): boolean {
   const terms = view.get('ledgerContracts', sid)?.terms
   const agreed = terms && view.get('ledgerTariffs', terms.tariff)
   const chosen = row !== undefined && isRowOpen(pricesNow(turn), row, now) ? row : undefined
-  const price = askedFor(turn, { ...contract, gpus: contract.gpus ?? 0 }, chosen)
+  const price = priceForTask(turn, { ...contract, gpus: contract.gpus ?? 0 }, chosen)
   return agreed !== undefined && keyOf(agreed) !== keyOf(price.rates)
 }
 
@@ -164,7 +164,7 @@ export function isPriceOver(turn: Turn, contract: HostContract): boolean {
  * walltime, or undefined if the price has no such limit.
  */
 export function priceStartBy(turn: Turn, task: PricedTask): number | undefined {
-  if (!hasWholeWalltime(turn) || !askedFor(turn, task).row.whole_walltime) return undefined
+  if (!hasWholeWalltime(turn) || !priceForTask(turn, task).row.whole_walltime) return undefined
   return priceEnds(pricesNow(turn), task, turn.now)
 }
 
@@ -177,10 +177,10 @@ export function contractStartBy(turn: Turn, contract: HostContract): number | un
   const agreed = terms && view.get('ledgerTariffs', terms.tariff)
   if (!agreed) return undefined
   const task = { ...contract, gpus: contract.gpus ?? 0 }
-  if (keyOf(askedFor(turn, task).rates) === keyOf(agreed)) return priceStartBy(turn, task)
+  if (keyOf(priceForTask(turn, task).rates) === keyOf(agreed)) return priceStartBy(turn, task)
   const { rows } = pricesNow(turn)
   const agreedRows = rows.filter(
-    (row) => fits(row, task) && keyOf(tariffOf(self, row, task)) === keyOf(agreed),
+    (row) => rowMatches(row, task) && keyOf(tariffOf(self, row, task)) === keyOf(agreed),
   )
   return agreedRows.length > 0 && agreedRows.every((row) => row.whole_walltime) ? 0 : undefined
 }
@@ -198,7 +198,7 @@ export function findTariffs({ view }: Turn): void {
 }
 
 /** [PRICE-2] Publishes any new rates for tasks without GPUs. Returns true if there were any. */
-export function postPrices(turn: Turn): boolean {
+export function publishPrices(turn: Turn): boolean {
   const { view, self } = turn
   if (whyNoUrgentStatements(turn)) return false
   let isNew = false
@@ -208,7 +208,7 @@ export function postPrices(turn: Turn): boolean {
     const known = view.get('tariffsByRates', keyOf(rates))
     const sid = known ?? publish(turn, rates)
     isNew ||= known === undefined && sid !== undefined
-    if (row.name !== otherwiseName || sid === undefined) continue
+    if (row.name !== defaultRowName || sid === undefined) continue
     isNew ||= view.get('ownTariff', 'own') !== sid
     view.put('ownTariff', 'own', sid)
   }
@@ -237,14 +237,14 @@ function publish({ view, self, now }: Turn, rates: TariffRates): Sid | undefined
 
 const hourMs = 3_600_000
 /** Maximum number of on-demand tariffs per hour, for one home and in total. */
-export const tariffsAskedMax = { home: 4, all: 16 } as const
+export const tariffsOnDemandMax = { home: 4, all: 16 } as const
 /** A peer that recovers its ledger imports at most 1,024 tariffs per site [RECOVER-2]. */
-export const tariffsKeptMax = 1_000
+export const tariffsStoredMax = 1_000
 
 type Refusal = { readonly reason: BidRefusalReason; readonly detail: string }
 
 /** [PRICE-3] Publishes the rates for a GPU task size that this site has not priced before. */
-export function postAsked(
+export function publishOnDemand(
   turn: Turn,
   { home, cores, gpus }: PricedTask & { readonly home: SiteName },
   rates: TariffRates,
@@ -256,9 +256,9 @@ export function postAsked(
   )
   const ofHome = recent.filter((one) => one.home === home)
   const full =
-    ofHome.length >= tariffsAskedMax.home
+    ofHome.length >= tariffsOnDemandMax.home
       ? ofHome
-      : recent.length >= tariffsAskedMax.all
+      : recent.length >= tariffsOnDemandMax.all
         ? recent
         : []
   const detail = `the price of ${gpus} GPUs with ${cores} cores is not published yet`
@@ -266,7 +266,7 @@ export function postAsked(
     const seconds = Math.ceil((full[0]!.epochMs + hourMs - now) / 1_000)
     return refuse({ reason: 'busy', detail: `${detail}; try again in ${formatDuration(seconds)}` })
   }
-  if ([...view.entries('tariffNotes')].length >= tariffsKeptMax) {
+  if ([...view.entries('tariffNotes')].length >= tariffsStoredMax) {
     return refuse({
       reason: 'busy',
       detail: `${detail}, and the site's ledger has reached its tariff limit`,

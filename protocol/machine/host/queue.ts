@@ -9,8 +9,8 @@ import { secondsUntilStart, type HostQueue, type TaskNeed } from '../../rules/ma
 import type { HostContract, HostTranche } from '../model/host-records.ts'
 import { taskKey } from '../model/tables.ts'
 import type { Turn } from '../model/turn.ts'
-import { capacityIn, inQueue, leftByOthers, type Counts } from './capacity.ts'
-import { takesRoom } from './records.ts'
+import { capacityIn, inQueue, leftByOthers, type LoadFilter } from './capacity.ts'
+import { usesCapacity } from './records.ts'
 
 type Running = HostQueue['running'][number]
 type Waiting = HostQueue['waiting'][number]
@@ -34,7 +34,7 @@ export function queueSeconds(
   const { view } = turn
   const { cores, memory_mib: memoryMib, walltime_seconds: walltimeSeconds } = call
   const isGuest = call.home !== turn.self.site
-  const filter: Counts =
+  const filter: LoadFilter =
     guestCores === undefined ? inQueue(queue) : ({ home }) => home !== turn.self.site
   const running = reservedSlots(turn, filter)
   const waiting: Waiting[] = []
@@ -89,7 +89,7 @@ function runningOf({ view, now }: Turn, tranche: HostTranche, contract: HostCont
 }
 
 /** Treats slots that are bid or reserved as if their tasks had started now. */
-function reservedSlots({ view, now }: Turn, filter: Counts): Running[] {
+function reservedSlots({ view, now }: Turn, filter: LoadFilter): Running[] {
   const slots: Running[] = []
   const reserve = (count: number, need: TaskNeed, secondsLeft: number): void => {
     if (count <= 0) return
@@ -100,7 +100,7 @@ function reservedSlots({ view, now }: Turn, filter: Counts): Running[] {
     if (bid.expiresEpochMs <= now || !filter(bid)) continue
     reserve(bid.slots, needOf(bid), bid.walltimeSeconds)
   }
-  for (const contract of view.those('hostContracts', takesRoom)) {
+  for (const contract of view.those('hostContracts', usesCapacity)) {
     const idle = contract.open && contract.reservedUntilEpochMs > now
     if (!idle || !filter(contract)) continue
     reserve(contract.kept - contract.outstanding, needOf(contract), contract.walltimeSeconds)

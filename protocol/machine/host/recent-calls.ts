@@ -7,7 +7,7 @@ import type { AnsweredCall, CallOutcome, HostContract } from '../model/host-reco
 import { openBidKey } from '../model/tables.ts'
 import type { Turn } from '../model/turn.ts'
 
-export const callsKept = 1_000
+export const callsRetained = 1_000
 
 /**
  * Records a call, unless it is a repeat. A home whose job no site accepts repeats the same request
@@ -52,7 +52,7 @@ function endsOf(
     if (epochMs < oldestEpochMs) [oldest, oldestEpochMs] = [key, epochMs]
     if (of === home && epochMs >= lastEpochMs) [last, lastEpochMs] = [key, epochMs]
   }
-  return [count >= callsKept ? oldest : undefined, last]
+  return [count >= callsRetained ? oldest : undefined, last]
 }
 
 function isRefusedAgain(known: AnsweredCall, next: AnsweredCall): boolean {

@@ -6,7 +6,7 @@ import { limits } from '../../base/limits.ts'
 import { rangesValues, subtractRanges } from '../../base/ranges.ts'
 import type { JobDocument } from '../../rules/jobs/job.ts'
 import type { TaskReport } from '../../rules/jobs/run.ts'
-import { tasksPerPlace } from '../../rules/market/contract.ts'
+import { tasksPerSlot } from '../../rules/market/contract.ts'
 import type { HostContract, HostTask, HostTranche } from '../model/host-records.ts'
 import { taskKey } from '../model/tables.ts'
 import { change, setTimer, type Turn } from '../model/turn.ts'
@@ -35,7 +35,7 @@ export function keepsCheckpoints(
   return tranche.restarts !== undefined && job?.inherits === 1 && job.rerun !== 0
 }
 
-export function leaseLives(turn: Turn, tranche: HostTranche): boolean {
+export function isLeaseValid(turn: Turn, tranche: HostTranche): boolean {
   const together = turn.view.get('pulsesAnswered', tranche.home)?.leaseUntilEpochMs ?? 0
   return tranche.directive === 'go' && turn.now < Math.max(tranche.leaseUntilEpochMs, together)
 }
@@ -81,15 +81,15 @@ export function releaseSlots(turn: Turn, id: HostContract['id'], ended: number, 
  * Returns how many slots the contract's open tasks occupy, given that short tasks share one. The
  * margin allows for a home that has seen fewer completions and assumes shorter tasks.
  */
-export function placesOf({ outstanding, ran }: HostContract, more = 0): number {
-  const each = ran ? 2 * tasksPerPlace(ran, limits.tasksPerPlace) : 1
+export function slotsUsedBy({ outstanding, ran }: HostContract, more = 0): number {
+  const each = ran ? 2 * tasksPerSlot(ran, limits.tasksPerPlace) : 1
   return Math.ceil((outstanding + more) / each)
 }
 
 /**
  * Returns whether a contract uses capacity. Finished contracts remain only until they are settled.
  */
-export function takesRoom({ open, outstanding, running }: HostContract): boolean {
+export function usesCapacity({ open, outstanding, running }: HostContract): boolean {
   return open || outstanding > 0 || running > 0
 }
 
@@ -103,7 +103,7 @@ export function noteRanHere(turn: Turn, id: HostContract['id'], ms: number): voi
   })
 }
 
-export function forgetContract(turn: Turn, id: HostContract['id']): void {
+export function deleteContract(turn: Turn, id: HostContract['id']): void {
   turn.view.remove('hostContracts', id)
   turn.view.remove('hostJobs', id)
   setTimer(turn, `idle/${id}`, undefined)

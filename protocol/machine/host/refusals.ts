@@ -56,7 +56,7 @@ export function noteRefused(turn: Turn, message: string, tasks: number): void {
 }
 
 /** Resets the refusal count after the scheduler accepts a tranche. The task limit remains. */
-export function noteTaken({ view }: Turn): void {
+export function noteAccepted({ view }: Turn): void {
   const known = view.get('submitRefusals', 'own')
   if (!known || known.times === 0) return
   const { tasksMax, fewUntilEpochMs } = known
@@ -64,7 +64,7 @@ export function noteTaken({ view }: Turn): void {
 }
 
 /** [RUN-10] Returns why the site accepts no work although no operator has drained it. */
-export function whyNoWorkTaken({
+export function whyAutoDrained({
   view,
   now,
 }: {

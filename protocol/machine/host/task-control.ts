@@ -12,7 +12,7 @@ import {
   subtractRanges,
   type Ranges,
 } from '../../base/ranges.ts'
-import { ordersOpenMax, type HostOrders } from '../model/control-records.ts'
+import { commandsOpenMax, type HostCommands } from '../model/control-records.ts'
 import type { EventOf } from '../model/events.ts'
 import type { HostTranche } from '../model/host-records.ts'
 import type { MessageOf } from '../model/messages.ts'
@@ -21,7 +21,7 @@ import { retryMsMin } from './records.ts'
 
 const retryMsMax = 60_000
 
-const noneYet: HostOrders = {
+const noneYet: HostCommands = {
   last: 0,
   through: 0,
   open: [],
@@ -45,13 +45,13 @@ export function onControl(
   for (const one of commands) {
     const fits = parseRanges(one.tasks, { last: limits.taskNumberMax })
     // Gaps are allowed: if the local database is stale, the missing numbers were already answered.
-    if (one.n <= last || !fits || open.length >= ordersOpenMax) continue
+    if (one.n <= last || !fits || open.length >= commandsOpenMax) continue
     last = one.n
     open = [...open, one]
   }
   turn.view.put('hostOrders', id, { ...known, last, open })
   if (last === known.last) acknowledgeCommands(turn, tranche)
-  doOrders(turn, id)
+  runCommands(turn, id)
 }
 
 function acknowledgeCommands(turn: Turn, { id, home }: HostTranche): void {
@@ -60,7 +60,7 @@ function acknowledgeCommands(turn: Turn, { id, home }: HostTranche): void {
 }
 
 /** Executes the next pending command of a tranche. Idempotent. */
-export function doOrders(turn: Turn, id: TrancheId): void {
+export function runCommands(turn: Turn, id: TrancheId): void {
   const tranche = turn.view.get('hostTranches', id)
   const control = turn.view.get('hostOrders', id)
   const next = control?.open[0]
@@ -81,7 +81,7 @@ export function doOrders(turn: Turn, id: TrancheId): void {
   turn.effects.push({ kind: 'controlTranche', tranche: id, n: next.n })
 }
 
-export function onOrderDone(turn: Turn, event: EventOf<'orderDone'>): void {
+export function onCommandDone(turn: Turn, event: EventOf<'orderDone'>): void {
   const { tranche: id, n, words: message } = event
   const control = turn.view.get('hostOrders', id)
   const tranche = turn.view.get('hostTranches', id)
@@ -89,16 +89,16 @@ export function onOrderDone(turn: Turn, event: EventOf<'orderDone'>): void {
   const refused =
     message === ''
       ? control.refused
-      : [...control.refused, { n, words: clip(message, 500) }].slice(-ordersOpenMax)
+      : [...control.refused, { n, words: clip(message, 500) }].slice(-commandsOpenMax)
   const open = control.open.slice(1)
   change(turn, 'hostOrders', id, { refused, open, through: n, begun: false, tries: 0 })
   setTimer(turn, `order/${id}`, undefined)
   acknowledgeCommands(turn, tranche)
-  doOrders(turn, id)
+  runCommands(turn, id)
 }
 
 /** [CONTROL-4] Retries a failed command later, unless it is a signal. */
-export function onOrderFailed(turn: Turn, event: EventOf<'orderFailed'>): void {
+export function onCommandFailed(turn: Turn, event: EventOf<'orderFailed'>): void {
   const { tranche: id, n, detail } = event
   const control = turn.view.get('hostOrders', id)
   const first = control?.open[0]
@@ -112,20 +112,20 @@ export function onOrderFailed(turn: Turn, event: EventOf<'orderFailed'>): void {
 
 function unknownSignal(turn: Turn, tranche: TrancheId, n: number, why: string): void {
   const message = `the signal may not have been delivered and will not be resent: ${why}`
-  onOrderDone(turn, { kind: 'orderDone', at: turn.now, tranche, n, words: message })
+  onCommandDone(turn, { kind: 'orderDone', at: turn.now, tranche, n, words: message })
 }
 
 /** [CONTROL-3] Repeats an interrupted command after startup, unless it is a signal. */
-export function resumeOrders(turn: Turn, id: TrancheId): void {
+export function resumeCommands(turn: Turn, id: TrancheId): void {
   const control = turn.view.get('hostOrders', id)
   const first = control?.open[0]
   if (!control || !first || !control.begun) return
   if (first.verb === 'signal') return unknownSignal(turn, id, first.n, 'the daemon was restarted')
   change(turn, 'hostOrders', id, { begun: false })
-  doOrders(turn, id)
+  runCommands(turn, id)
 }
 
-export function forgetOrders(turn: Turn, id: TrancheId): void {
+export function deleteCommands(turn: Turn, id: TrancheId): void {
   if (turn.view.get('hostOrders', id)) turn.view.remove('hostOrders', id)
   setTimer(turn, `order/${id}`, undefined)
 }

@@ -27,21 +27,21 @@ import { change, count, send, setTimer, type Turn } from '../model/turn.ts'
 import { accountOf, isOwners } from './accounts.ts'
 import { onAuctionClosed } from './bids.ts'
 import { jobFits } from './capacity.ts'
-import { askRemoval, claimIfDue, finishIfAccepted } from './claims.ts'
-import { openContract, takeTranche } from './contracts.ts'
-import { keptOut } from './excluded-jobs.ts'
+import { requestRemoval, claimIfDue, finishIfAccepted } from './claims.ts'
+import { openContract, acceptTranche } from './contracts.ts'
+import { whyExcluded } from './excluded-jobs.ts'
 import { submitOrWait, watchHours, whyTooLate } from './guest-capacity.ts'
 import { startMeter } from './meter.ts'
 import {
   changeTranche,
   endTask,
   heartbeatMs,
-  leaseLives,
+  isLeaseValid,
   releaseSlots,
   retryMsMin,
 } from './records.ts'
-import { noteRefused, noteTaken } from './refusals.ts'
-import { doOrders, heldBack, resumeOrders } from './task-control.ts'
+import { noteRefused, noteAccepted } from './refusals.ts'
+import { runCommands, heldBack, resumeCommands } from './task-control.ts'
 import { checkEnd } from './tasks.ts'
 
 const retryMsMax = 60_000
@@ -96,7 +96,7 @@ export function onDocuments(turn: Turn, from: SiteName, message: MessageOf<'docu
     ...(inputs && { inputs }),
     ...(restarts !== undefined && { restarts }),
   })
-  const ended = keptOut(turn, tranche)
+  const ended = whyExcluded(turn, tranche)
   if (ended === undefined) return proceed(turn, tranche.id)
   finishUnstarted(turn, view.get('hostTranches', tranche.id)!, ended)
 }
@@ -145,7 +145,7 @@ function acceptLocal(turn: Turn, message: MessageOf<'documents'>): void {
       ...(account.value && { account: account.value }),
     })
   const tasks = rangesSize(ownTasks(message) ?? [])
-  takeTranche(turn, contract, { hold: '', id: message.tranche, committed: { doc: '', tasks } })
+  acceptTranche(turn, contract, { hold: '', id: message.tranche, committed: { doc: '', tasks } })
 }
 
 /** Handles the home's acknowledgment of a report, which renews the lease or ends the tranche. */
@@ -213,7 +213,7 @@ function scheduleAbandon(turn: Turn, id: TrancheId): void {
  * claims otherwise in order to pay less, treat it as a stop.
  */
 function directiveOfAck(turn: Turn, tranche: HostTranche, { directive }: Ack): Ack['directive'] {
-  const early = directive === 'lapsed' && tranche.hold !== '' && leaseLives(turn, tranche)
+  const early = directive === 'lapsed' && tranche.hold !== '' && isLeaseValid(turn, tranche)
   return early ? 'stop' : directive
 }
 
@@ -234,7 +234,7 @@ export function proceed(turn: Turn, id: TrancheId): void {
     if (rangesSize(tranche.tasks) === 0) {
       if (tranche.directive === 'go') requestDocuments(turn, tranche)
       else if (tranche.directive !== 'none') finishUnstarted(turn, tranche)
-    } else if (tranche.directive === 'go' && leaseLives(turn, tranche)) {
+    } else if (tranche.directive === 'go' && isLeaseValid(turn, tranche)) {
       changeTranche(turn, tranche.id, { phase: 'staging' })
       turn.effects.push({ kind: 'stageTranche', tranche: id })
     } else if (tranche.directive === 'stop' || tranche.directive === 'lapsed') {
@@ -283,13 +283,13 @@ export function finishUnstarted(
  * [CONTROL-6] Returns an unsubmitted tranche to the home if all of its tasks are to be held or
  * requeued. Once submitted, a task could start before the command takes effect.
  */
-export function giveBackHeld(turn: Turn, from: SiteName, id: TrancheId): void {
+export function returnHeldTranche(turn: Turn, from: SiteName, id: TrancheId): void {
   const tranche = turn.view.get('hostTranches', id)
   const isUnstarted = tranche?.phase === 'waiting' || tranche?.phase === 'staging'
   if (!tranche || !isUnstarted || tranche.home !== from || rangesSize(tranche.tasks) === 0) return
   if (rangesSize(subtractRanges(tranche.tasks, heldBack(turn, id))) > 0) return
   finishUnstarted(turn, tranche, 'held before it was submitted to the scheduler', 'requeued')
-  doOrders(turn, id)
+  runCommands(turn, id)
 }
 
 export function onStaged(turn: Turn, event: EventOf<'trancheStaged'>): void {
@@ -324,16 +324,16 @@ export function onRetry(turn: Turn, id: TrancheId): void {
   const phase = tranche?.phase
   if (phase === 'staging') turn.effects.push({ kind: 'stageTranche', tranche: id })
   if (phase === 'submitting') turn.effects.push({ kind: 'submitTranche', tranche: id })
-  if (tranche && phase === 'settled') askRemoval(turn, tranche)
+  if (tranche && phase === 'settled') requestRemoval(turn, tranche)
 }
 
 export function onSubmitted(turn: Turn, event: EventOf<'trancheSubmitted'>): void {
   const tranche = turn.view.get('hostTranches', event.tranche)
   if (tranche?.phase !== 'submitting') return
   changeTranche(turn, tranche.id, { phase: 'running', tries: 0, detail: event.localId })
-  noteTaken(turn)
+  noteAccepted(turn)
   startMeter(turn, tranche)
-  doOrders(turn, tranche.id)
+  runCommands(turn, tranche.id)
   if (tranche.directive !== 'go' || tranche.notice !== '') stopTranche(turn, tranche)
   checkEnd(turn, tranche.id)
 }
@@ -368,7 +368,7 @@ export function resumeTranche(turn: Turn, tranche: HostTranche): void {
       turn.effects.push({ kind: 'submitTranche', tranche: id })
       return resumeTasks(turn, tranche)
     case 'running':
-      resumeOrders(turn, id)
+      resumeCommands(turn, id)
       return resumeTasks(turn, tranche)
     case 'settling':
       return claimIfDue(turn, id)
@@ -376,7 +376,7 @@ export function resumeTranche(turn: Turn, tranche: HostTranche): void {
       return undefined
     case 'settled':
       if (tranche.open > 0) turn.effects.push({ kind: 'cancelTranche', tranche: id })
-      return askRemoval(turn, tranche)
+      return requestRemoval(turn, tranche)
     default:
       return unreachable(tranche.phase)
   }

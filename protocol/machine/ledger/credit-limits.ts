@@ -18,7 +18,7 @@ export function configuredLimit({ self }: Turn, site: SiteName): Microcredits {
 }
 
 /** A configured limit overrides an operator's limit, which overrides the default. */
-export function wantedLimit(
+export function desiredLimit(
   turn: Turn,
   site: SiteName,
 ): { readonly limit: Microcredits; readonly source: Source } {

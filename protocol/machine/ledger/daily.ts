@@ -16,15 +16,15 @@ import type { EventOf } from '../model/events.ts'
 import type { HostTranche } from '../model/host-records.ts'
 import { dayKey, digestKey, snapshotKey, type IssuedSnapshot } from '../model/log-records.ts'
 import { answer, count, setTimer, type Turn } from '../model/turn.ts'
-import { forgetDocuments } from './retained-documents.ts'
-import { forgetUsage } from './usage-months.ts'
+import { purgeDocuments } from './retained-documents.ts'
+import { purgeUsage } from './usage-months.ts'
 
 const soonMs = 60_000
 const headStatementsMax = 4
 const snapshotEveryMs = 30 * dayMs
 const snapshotsRetained = 24
 /** Retention period for the records of local work. */
-export const digestDaysKept = 400
+export const digestRetentionDays = 400
 /**
  * Maximum number of records per day. Further tasks are only counted, not included in the digest.
  */
@@ -61,8 +61,8 @@ export function onDay(turn: Turn): void {
     if (!issued.ok) count(turn, `snapshot_refused_${issued.refusal.reason}`)
   }
   purgeDigests(turn)
-  forgetDocuments(turn)
-  forgetUsage(turn)
+  purgeDocuments(turn)
+  purgeUsage(turn)
 }
 
 /** Adds the record of a finished local task to today's Merkle tree. */
@@ -124,7 +124,7 @@ function purgeDigests(turn: Turn): void {
   for (const key of keys) {
     const known = view.get('digests', key)
     const day = Number(key)
-    if (!known || day >= dayOf(now) - digestDaysKept || left <= 0) return
+    if (!known || day >= dayOf(now) - digestRetentionDays || left <= 0) return
     const first = Math.max(0, known.count - left)
     for (let at = known.count - 1; at >= first; at--) {
       view.remove('digestRecords', digestKey(day, at))

@@ -16,16 +16,16 @@ import {
 } from '../../rules/ledger/ledger.ts'
 import type { PairStatement, StatementInput } from '../../rules/ledger/statement.ts'
 import { reach } from '../links/reach.ts'
-import { isRecovering, noteHeard, whyNoStatementsTo, type NotReady } from '../links/readiness.ts'
+import { isRecovering, noteCounterReceived, whyNoStatementsTo, type NotReady } from '../links/readiness.ts'
 import type { MessageOf } from '../model/messages.ts'
 import { outboxKey } from '../model/tables.ts'
 import { change, count, send, setTimer, type Turn } from '../model/turn.ts'
-import { noteSource, wantedLimit } from './credit-limits.ts'
+import { noteSource, desiredLimit } from './credit-limits.ts'
 import { onOldStatement, onStatementRefused } from './evidence-search.ts'
 import { isFrozen } from './evidence.ts'
 import { scheduleReconcile } from './quiet.ts'
 import { wantReceipt } from './receipts.ts'
-import { countingMoney } from './usage-months.ts'
+import { countingTransfers } from './usage-months.ts'
 
 const retryMs = 3_000
 /** Maximum number of unacknowledged statements in flight to one peer. */
@@ -54,7 +54,7 @@ export function issueUnchecked(
   input: Unstamped<PairInput>,
 ): Outcome<Logged, LedgerRefusal> {
   const { view, self } = turn
-  const issued = countingMoney(turn, (watched) =>
+  const issued = countingTransfers(turn, (watched) =>
     issueStatement(watched, self.signer, { ...input, at: turn.now } as StatementInput),
   )
   if (!issued.ok) return issued
@@ -99,7 +99,7 @@ export function onStatements(
   const state = acknowledge(turn, from, message)
   if (message.heard === 0) turn.toDeliver.add(from)
   if (state !== 'ahead' || isClosed) {
-    for (const note of message.notes) if (!takeStatement(turn, from, note, react)) break
+    for (const note of message.notes) if (!receiveNote(turn, from, note, react)) break
   }
   if (message.notes.length > 0) turn.toDeliver.add(from)
   return state
@@ -119,9 +119,9 @@ function hasClosed({ view, self }: Turn, peer: SiteName, { have, have_e }: Count
 }
 
 /** Returns false if the statement is refused, in which case the following ones would be too. */
-export function takeStatement(turn: Turn, from: SiteName, note: string, react: OnLogged): boolean {
+export function receiveNote(turn: Turn, from: SiteName, note: string, react: OnLogged): boolean {
   const { view, self } = turn
-  const received = countingMoney(turn, (watched) =>
+  const received = countingTransfers(turn, (watched) =>
     receiveStatement(watched, self.site, from, note),
   )
   if (!received.ok) {
@@ -180,7 +180,7 @@ function startDelivery(
   { have, last }: { readonly have: number; readonly last: number },
 ): void {
   const { view } = turn
-  if (!view.get('heardPeers', peer)) noteHeard(turn, peer)
+  if (!view.get('heardPeers', peer)) noteCounterReceived(turn, peer)
   const link = view.get('links', peer)
   if (!link || link.heard) return
   // On a new connection, the peer may report fewer statements than before if it has lost some.
@@ -210,7 +210,7 @@ function noteAhead(
 }
 
 /** Sends the local counter to a peer and requests the peer's counter. */
-export function askCounter(turn: Turn, peer: SiteName): void {
+export function requestCounter(turn: Turn, peer: SiteName): void {
   const link = turn.view.get('links', peer)
   if (!link) return
   change(turn, 'links', peer, { told: false })
@@ -281,7 +281,7 @@ export function grantCredit(
   // Only an operator can grant credit to a provably dishonest site, even with an unchanged limit.
   if (force === undefined && isFrozen(turn.view, site)) return undefined
   const { limit, source } =
-    force === undefined ? wantedLimit(turn, site) : { limit: force, source: 'operator' as const }
+    force === undefined ? desiredLimit(turn, site) : { limit: force, source: 'operator' as const }
   const isGranted = (granted?.limit ?? zeroMicrocredits) === limit && !isFrozen(turn.view, site)
   if (isGranted) {
     noteSource(turn, site, source)

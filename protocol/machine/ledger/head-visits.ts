@@ -5,7 +5,7 @@ import { compareBytes, type SiteName } from '../../base/ids.ts'
 import { rosterOf } from '../links/directory.ts'
 import { isMesh, isNear, reach } from '../links/reach.ts'
 import type { Turn } from '../model/turn.ts'
-import { askHead, originOf, passHeads } from './heads.ts'
+import { requestHead, originOf, sendHeads } from './heads.ts'
 
 /** Number of exchanges per visit. An exchange occurs every 15 s. */
 const visitEvery = 20
@@ -27,12 +27,12 @@ export function visitWitness(turn: Turn, round: number): void {
   )
   const witness = witnesses[Math.floor(visit / far.length) % witnesses.length]
   // A site that is not linked receives the heads once it is.
-  if (witness !== undefined && reach(turn, witness)) passHeads(turn, witness)
+  if (witness !== undefined && reach(turn, witness)) sendHeads(turn, witness)
 }
 
 /** Requests the head of a non-neighbor after receiving a receipt from it. */
-export function holdHead(turn: Turn, site: SiteName): void {
+export function refreshHead(turn: Turn, site: SiteName): void {
   if (isNear(turn, site)) return
   const seen = turn.view.get('heads', originOf(turn, site) ?? '')?.seenEpochMs ?? 0
-  if (turn.now - seen >= refreshMs) askHead(turn, site)
+  if (turn.now - seen >= refreshMs) requestHead(turn, site)
 }

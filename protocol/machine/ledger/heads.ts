@@ -31,7 +31,7 @@ const cosignedPerWitness = 4
 const challengeMs = 3_600_000
 
 /** Requests a peer's head, sending the stored head and any challenged head seen by other sites. */
-export function askHead(turn: Turn, peer: SiteName): void {
+export function requestHead(turn: Turn, peer: SiteName): void {
   const { view } = turn
   if (view.get('ledgerFrozen', peer)) return
   const origin = originOf(turn, peer)
@@ -201,7 +201,7 @@ export function witnessVerifiers(view: View<CoreTables>, site: SiteName): Verifi
  * [HEAD-4] Sends a site a rotating subset of the stored heads, so that each log is sent equally
  * often regardless of the number of sites.
  */
-export function passHeads(turn: Turn, to: SiteName): void {
+export function sendHeads(turn: Turn, to: SiteName): void {
   // Only a log's neighbors store its head and can compare it.
   const all = [...turn.view.entries('heads')]
     .map(([, head]) => head)
@@ -235,7 +235,7 @@ export function onHeads(turn: Turn, from: SiteName, message: MessageOf<'heads'>)
       onOwnHead(turn, from, checkpoint)
       continue
     }
-    if (compareHead(turn, site, { note, checkpoint })) askHead(turn, site)
+    if (compareHead(turn, site, { note, checkpoint })) requestHead(turn, site)
   }
 }
 
@@ -276,7 +276,7 @@ export function onChallengeDue(turn: Turn, origin: string): void {
   if (origin !== originOf(turn, open.site)) return turn.view.remove('challenges', origin)
   change(turn, 'challenges', origin, { overdue: true })
   setTimer(turn, `challenge/${origin}`, turn.now + challengeMs)
-  askHead(turn, open.site)
+  requestHead(turn, open.site)
 }
 
 function onOwnHead(turn: Turn, from: SiteName, { origin, size }: Checkpoint): void {

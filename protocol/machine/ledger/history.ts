@@ -14,12 +14,12 @@ import type { CoreTables } from '../model/tables.ts'
 
 type HistoryRequest = Extract<Effect, { readonly kind: 'tellHistory' }>
 
-export interface Wanted {
+export interface LogRead {
   readonly table: 'ledgerNumbers' | 'ledgerEntries'
   readonly key: string
 }
 
-export type Reading<T> = Generator<Wanted, T, unknown>
+export type Reading<T> = Generator<LogRead, T, unknown>
 
 /** Yields the log keys to read. The caller passes undefined for a missing entry. */
 export function* historyFor(

@@ -59,7 +59,7 @@ export function grown(known: UsageSums, more: UsageSums): UsageSums {
 }
 
 /** Runs daily. `oldest` is the first month that is retained. */
-export function forgetJobUsage(
+export function purgeJobUsage(
   { view }: Pick<Turn, 'view'>,
   oldest: string,
   retained = recordsRetained,

@@ -12,7 +12,7 @@ import { count, type Turn } from '../model/turn.ts'
 export const noticesMax = 10_000
 const everyNotice = (): boolean => true
 
-export function keepNotice(turn: Turn, key: string, notice: Notice): void {
+export function queueNotice(turn: Turn, key: string, notice: Notice): void {
   const { view } = turn
   const isFull = view.howMany('notices', everyNotice) >= noticesMax && !view.get('notices', key)
   if (isFull) return count(turn, 'notices_dropped')
@@ -30,7 +30,7 @@ export function noteFinalUsage(
   const terms = view.get('ledgerContracts', hold.contract)?.terms
   if (self.usageRecords !== true || !terms) return
   const tranche = view.get('hostTranches', trancheIdOf(hold.sid))
-  keepNotice(turn, `usage/${claim.sid}`, {
+  queueNotice(turn, `usage/${claim.sid}`, {
     kind: 'usage',
     epochMs: now,
     usage: claim.sid,
@@ -46,7 +46,7 @@ export function noteFinalUsage(
   })
 }
 
-export function onNoticeGiven(turn: Turn, { key, epochMs, taken }: EventOf<'noticeGiven'>): void {
+export function onNoticeDelivered(turn: Turn, { key, epochMs, taken }: EventOf<'noticeGiven'>): void {
   // A newer notification with the same key must still be sent.
   if (turn.view.get('notices', key)?.epochMs !== epochMs) return
   turn.view.remove('notices', key)

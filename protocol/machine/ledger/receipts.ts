@@ -15,8 +15,8 @@ import { publicFrom, whyNoPublicStatements } from '../links/readiness.ts'
 import { placeKey, receiptKey, type ReceiptNumber } from '../model/log-records.ts'
 import { receiptNumbersMax, type MessageOf } from '../model/messages.ts'
 import { count, isUp, send, setTimer, type Turn } from '../model/turn.ts'
-import { holdHead } from './head-visits.ts'
-import { askHead, compareHead, openedHead } from './heads.ts'
+import { refreshHead } from './head-visits.ts'
+import { requestHead, compareHead, openedHead } from './heads.ts'
 
 /** Time for which a peer's statements are batched, to be proven under one head. */
 const batchMs = 2_000
@@ -173,7 +173,7 @@ export function onReceipts(turn: Turn, from: SiteName, { proofs }: MessageOf<'re
       continue
     }
     const shown = { note, checkpoint: head.checkpoint }
-    if (note !== compared && compareHead(turn, from, shown)) askHead(turn, from)
+    if (note !== compared && compareHead(turn, from, shown)) requestHead(turn, from)
     compared = note
     view.put('receipts', missing.sid, { peer: from, e, n, index: proof.value.index, proof: text })
     // [EVIDENCE-7] Another statement may be proven at the same index, which only storage can tell.
@@ -183,7 +183,7 @@ export function onReceipts(turn: Turn, from: SiteName, { proofs }: MessageOf<'re
     removeMissing(turn, from, { e, n })
   }
   if (positions.length > 0) {
-    holdHead(turn, from)
+    refreshHead(turn, from)
     turn.effects.push({ kind: 'readPlaces', site: turn.self.site, places: positions })
   }
 }

@@ -9,11 +9,11 @@ import type { HostTranche } from '../model/host-records.ts'
 import { documentsKey } from '../model/log-records.ts'
 import { count, type Turn } from '../model/turn.ts'
 
-export const documentDaysKept = 90
+export const documentRetentionDays = 90
 const retainedMax = 100_000
 
 /** Called for each final claim. */
-export function keepDocuments(
+export function retainDocuments(
   turn: Turn,
   tranche: HostTranche,
   reports: readonly TaskReport[],
@@ -34,10 +34,10 @@ export function keepDocuments(
   ])
 }
 
-export function forgetDocuments({ view, now }: Turn): void {
+export function purgeDocuments({ view, now }: Turn): void {
   let retained = view.get('documentsCount', 'own') ?? 0
   for (const [key, epochMs] of Array.from(view.entries('documentsKept'))) {
-    if (now - epochMs < documentDaysKept * dayMs) continue
+    if (now - epochMs < documentRetentionDays * dayMs) continue
     view.remove('documentsKept', key)
     view.remove('documentLines', key)
     retained -= 1

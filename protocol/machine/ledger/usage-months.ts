@@ -37,7 +37,7 @@ import type { HostTranche } from '../model/host-records.ts'
 import type { JobUsage, UsageGroup } from '../model/log-records.ts'
 import type { CoreTables } from '../model/tables.ts'
 import { change, count, type Turn } from '../model/turn.ts'
-import { addToJob, forgetJobUsage, grown, type CountedJob, type UsageSums } from './job-usage.ts'
+import { addToJob, purgeJobUsage, grown, type CountedJob, type UsageSums } from './job-usage.ts'
 import { noteOwnSpent, noteSpent } from './spending.ts'
 
 const monthsRetained = 120
@@ -59,7 +59,7 @@ interface UsageWriter {
 }
 
 /** Logs a statement by calling `log`, and counts the amounts that it transfers. */
-export function countingMoney<Logged>(
+export function countingTransfers<Logged>(
   writer: UsageWriter,
   log: (view: View<CoreTables>) => Outcome<Logged, LedgerRefusal>,
 ): Outcome<Logged, LedgerRefusal> {
@@ -178,10 +178,10 @@ function isCounted({ view }: Turn, contract: ContractId): boolean {
 }
 
 /** Runs daily. */
-export function forgetUsage(turn: Turn): void {
+export function purgeUsage(turn: Turn): void {
   const { view, now } = turn
   const oldest = monthAfter(monthOf(now), 1 - monthsRetained)
-  forgetJobUsage(turn, oldest)
+  purgeJobUsage(turn, oldest)
   const needed = monthAfter(monthOf(now), 1 - longestPeriodMonths)
   for (const [key] of Array.from(view.entries('topups'))) {
     if (key < needed) view.remove('topups', key)

@@ -54,7 +54,7 @@ function upperBound(names: readonly SiteName[], site: string): number {
 }
 
 /** Returns the index of a member in the sorted list of names. */
-export function placeOf(view: View<CoreTables>, site: SiteName): number {
+export function rosterIndexOf(view: View<CoreTables>, site: SiteName): number {
   return upperBound(rosterOf(view), site) - 1
 }
 

@@ -9,7 +9,7 @@ import type { Turn } from '../model/turn.ts'
 
 type Reader = Pick<Turn['view'], 'get' | 'entries'>
 
-export function isOfPresentEpoch(
+export function isOfCurrentEpoch(
   view: Reader,
   { grantee, startsEpochMs }: Pick<GrantRecord, 'grantee' | 'startsEpochMs'>,
 ): boolean {

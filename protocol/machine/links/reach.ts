@@ -7,7 +7,7 @@ import type { View } from '../../base/tables.ts'
 import { lastIssued } from '../../rules/ledger/ledger.ts'
 import type { CoreTables, Self } from '../model/tables.ts'
 import { isUp, type Turn } from '../model/turn.ts'
-import { namesOn, placeOf, rosterOf, type Page } from './directory.ts'
+import { namesOn, rosterIndexOf, rosterOf, type Page } from './directory.ts'
 import { areNeighbors, neighborsOf } from './neighbors.ts'
 import { isRecovering } from './readiness.ts'
 
@@ -19,33 +19,33 @@ const backoffMsMaxWorking = 30_000
 const missedMs = 300_000
 const closersPerPage = 16
 
-export interface Knowing {
+export interface LinkContext {
   readonly view: View<CoreTables>
   readonly self: Pick<Self, 'site' | 'linkedToAll'>
 }
 
 /** Returns whether every member is linked to every other. */
-export function isMesh({ view, self: { linkedToAll = limits.linkedToAll } }: Knowing): boolean {
+export function isMesh({ view, self: { linkedToAll = limits.linkedToAll } }: LinkContext): boolean {
   return rosterOf(view).length <= linkedToAll
 }
 
 /** [LINK-1] Returns whether two members are neighbors. `other` defaults to this site. */
-export function isNear(context: Knowing, site: SiteName, other = context.self.site): boolean {
+export function isNear(context: LinkContext, site: SiteName, other = context.self.site): boolean {
   const { view } = context
   return (
     isMesh(context) ||
-    areNeighbors(placeOf(view, site), placeOf(view, other), rosterOf(view).length)
+    areNeighbors(rosterIndexOf(view, site), rosterIndexOf(view, other), rosterOf(view).length)
   )
 }
 
 /** Returns all sites that this site stays linked to, sorted by name. */
-export function nearSites(context: Knowing): readonly SiteName[] {
+export function nearSites(context: LinkContext): readonly SiteName[] {
   const names = rosterOf(context.view)
   return isMesh(context) ? names : neighborsOf(names, names.indexOf(context.self.site))
 }
 
 /** Returns whether a site is linked or is believed to be reachable. */
-export function isThere(context: Knowing & Pick<Turn, 'now'>, site: SiteName): boolean {
+export function mayBeReachable(context: LinkContext & Pick<Turn, 'now'>, site: SiteName): boolean {
   const { view, self, now } = context
   if (site === self.site || view.get('links', site) !== undefined) return true
   if (!view.get('members', site) || isNear(context, site)) return false
@@ -58,7 +58,7 @@ export function isThere(context: Knowing & Pick<Turn, 'now'>, site: SiteName): b
  */
 export function reach(turn: Turn, site: SiteName): boolean {
   if (isUp(turn, site)) return true
-  if (isThere(turn, site)) turn.effects.push({ kind: 'reach', site })
+  if (mayBeReachable(turn, site)) turn.effects.push({ kind: 'reach', site })
   return false
 }
 
@@ -100,7 +100,7 @@ export function wasMissed({ view, now }: Turn, site: SiteName): boolean {
 export function seekClosers(turn: Turn, page: Page): void {
   if (isMesh(turn)) return
   const left = namesOn(turn.view, page).filter(
-    (site) => isRecovering(turn.view, site) && !isUp(turn, site) && isThere(turn, site),
+    (site) => isRecovering(turn.view, site) && !isUp(turn, site) && mayBeReachable(turn, site),
   )
   for (const site of left.slice(0, closersPerPage)) reach(turn, site)
 }

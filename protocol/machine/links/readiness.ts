@@ -46,7 +46,7 @@ export function noteStart(turn: Turn): void {
 }
 
 /** [DELIVER-5] Records that the peer has reported how many of this site's statements it has. */
-export function noteHeard(turn: Turn, peer: SiteName): void {
+export function noteCounterReceived(turn: Turn, peer: SiteName): void {
   const { view, now } = turn
   view.put('heardPeers', peer, { epochMs: now })
   const begun = view.get('begun', 'own')

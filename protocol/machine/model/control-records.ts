@@ -9,10 +9,10 @@
 import type { JobId, SiteName, TrancheId } from '../../base/ids.ts'
 import { emptyRanges, type Ranges } from '../../base/ranges.ts'
 import type { NoticeKind } from '../../rules/jobs/constraints.ts'
-import type { JobChange, JobRequest, Verb } from '../../rules/jobs/request.ts'
+import type { JobChange, JobRequest, JobAction } from '../../rules/jobs/request.ts'
 import type { Wait } from '../../rules/jobs/wait-reason.ts'
 
-export interface JobOrders {
+export interface JobControl {
   /**
    * Tasks whose dependencies and begin time are satisfied. They stay here unless the job is
    * altered.
@@ -39,17 +39,17 @@ export interface JobOrders {
   /** [JOB-14] Notifications already sent that cannot be inferred from the job's counts. */
   readonly noticed?: readonly NoticeKind[]
   /** History of completed requests, oldest first. */
-  readonly heard: readonly Heard[]
+  readonly heard: readonly RequestRecord[]
 }
 
 /** A completed request. `told` lists the control commands that it caused. */
-export interface Heard {
+export interface RequestRecord {
   readonly nonce: string
-  readonly verb: Verb
+  readonly verb: JobAction
   readonly tasks: string
   readonly epochMs: number
   readonly detail: string
-  readonly told: readonly Told[]
+  readonly told: readonly CommandDelivery[]
   /** Set if the request was submitted together with the job [JOB-13]. */
   readonly withJob?: true
   /** The operator who made the request; absent if the owner did. */
@@ -57,7 +57,7 @@ export interface Heard {
 }
 
 /** A control command sent to a host because of a request. `words` is the reason if it failed. */
-export interface Told {
+export interface CommandDelivery {
   readonly tranche: TrancheId
   readonly n: number
   readonly host: SiteName
@@ -68,7 +68,7 @@ export interface Told {
 
 export type HostVerb = 'hold' | 'release' | 'suspend' | 'resume' | 'signal' | 'requeue' | 'cancel'
 
-export interface Order {
+export interface ControlCommand {
   readonly n: number
   readonly verb: HostVerb
   /** Signal name without the SIG prefix; '' for other commands. */
@@ -77,18 +77,18 @@ export interface Order {
 }
 
 /** At the home: the control commands of one tranche that its host has not acknowledged yet. */
-export interface TrancheOrders {
+export interface TrancheCommands {
   readonly last: number
-  readonly open: readonly Order[]
+  readonly open: readonly ControlCommand[]
 }
 
 /** At the host: the control commands of one tranche. */
-export interface HostOrders {
+export interface HostCommands {
   /** Number of the latest command received; `through` is the latest one completed or refused. */
   readonly last: number
   readonly through: number
   /** Pending commands. `begun` is set while the first of them is executing. */
-  readonly open: readonly Order[]
+  readonly open: readonly ControlCommand[]
   readonly begun: boolean
   readonly tries: number
   readonly refused: readonly { readonly n: number; readonly words: string }[]
@@ -104,22 +104,22 @@ export interface Children {
   readonly begunEpochMs: number
 }
 
-export interface OrderTables {
+export interface ControlTables {
   /** By job: the control state and request history. */
-  jobOrders: JobOrders
+  jobOrders: JobControl
   /** By tranche: unacknowledged control commands at the home. */
-  trancheOrders: TrancheOrders
+  trancheOrders: TrancheCommands
   /** By tranche: control commands at the host. */
-  hostOrders: HostOrders
+  hostOrders: HostCommands
   /** By job, or by `owner key/name` for singleton jobs. */
   children: Children
 }
 
-export const heardMax = 32
-export const toldMax = 256
-export const ordersOpenMax = 32
+export const requestHistoryMax = 32
+export const deliveriesMax = 256
+export const commandsOpenMax = 32
 
-export const noOrders: JobOrders = {
+export const emptyJobControl: JobControl = {
   ready: emptyRanges,
   held: emptyRanges,
   again: emptyRanges,

@@ -4,17 +4,17 @@ import { commonRanges, emptyRanges, subtractRanges, type Ranges } from '../../ba
 import type { View } from '../../base/tables.ts'
 import type { Constraints } from '../../rules/jobs/constraints.ts'
 import type { JobDocument } from '../../rules/jobs/job.ts'
-import type { JobOrders } from './control-records.ts'
+import type { JobControl } from './control-records.ts'
 import type { CoreTables } from './tables.ts'
 
 /** A job with its owner's constraints, which only the home enforces. */
-export type WishedJob = JobDocument & Constraints
+export type ConstrainedJob = JobDocument & Constraints
 
 /** Returns the job's document with its owner's changes applied. */
 export function documentNow(
   view: Pick<View<CoreTables>, 'get'>,
   job: string,
-): WishedJob | undefined {
+): ConstrainedJob | undefined {
   const signed = view.get('jobNotes', job)?.document
   const changed = view.get('jobOrders', job)?.changed
   if (!signed || !changed) return signed
@@ -27,7 +27,7 @@ export function documentNow(
 
 /** Splits unplaced tasks into those that are eligible and those that must wait. */
 export function splitPlaceable(
-  control: JobOrders | undefined,
+  control: JobControl | undefined,
   tasks: Ranges,
 ): { readonly free: Ranges; readonly parked: Ranges } {
   if (!control) return { free: tasks, parked: emptyRanges }

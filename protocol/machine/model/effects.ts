@@ -29,7 +29,7 @@ export interface EvidenceSearch {
 }
 
 /** The description of a call that is passed to the site's pricing program. */
-export interface BidderQuestion {
+export interface BidderQuery {
   /** '' if the query is for the price in the offer, which applies to all sites. */
   readonly home: SiteName | ''
   readonly tasks: number
@@ -144,7 +144,7 @@ export type Effect =
   /** Deliver the notifications queued in `notices`; `noticeGiven` follows for each. */
   | { readonly kind: 'giveNotices' }
   /** Query the pricing program for the price of a call; `bidderAnswered` follows. */
-  | { readonly kind: 'askBidder'; readonly question: string; readonly about: BidderQuestion }
+  | { readonly kind: 'askBidder'; readonly question: string; readonly about: BidderQuery }
   /** Fetch a tranche's inputs from its home and create its task directories. */
   | { readonly kind: 'stageTranche'; readonly tranche: TrancheId }
   | { readonly kind: 'submitTranche'; readonly tranche: TrancheId }

@@ -12,17 +12,17 @@ import type { JobRequest } from '../../rules/jobs/request.ts'
 import type { Unreturned } from '../../rules/jobs/unreturned.ts'
 import type { FederationPolicy, GrantFields } from '../../rules/ledger/statement.ts'
 import type { InputTree } from '../../rules/market/contract.ts'
-import type { KeptOffer } from '../../rules/market/offer.ts'
-import type { WishedJob } from './current-job.ts'
+import type { StoredOffer } from '../../rules/market/offer.ts'
+import type { ConstrainedJob } from './current-job.ts'
 import type { EvidenceSearch, Included } from './effects.ts'
 import type { Message } from './messages.ts'
 import type { OperatorRequest } from './operator-requests.ts'
 import type { UsageReport } from './relation-records.ts'
 import type { CapacityRecord, InheritedInputs } from './tables.ts'
-import type { HeardProject, KnownKey } from './user-records.ts'
+import type { CachedProject, KnownKey } from './user-records.ts'
 
 /** The federation policy as set by the founding site's operator. */
-export type PolicyConstraint = Omit<FederationPolicy, 'about' | 'version'>
+export type PolicyRequest = Omit<FederationPolicy, 'about' | 'version'>
 
 /** The state of one task as the scheduler reports it. */
 export interface ObservedTask {
@@ -88,7 +88,7 @@ export type Event = { readonly at: number } & (
   /** A connection requested by the `reach` effect has failed. */
   | { readonly kind: 'peerNotReached'; readonly site: SiteName }
   /** An offer was received by gossip and accepted by the topic's validator. */
-  | { readonly kind: 'offerHeard'; readonly kept: KeptOffer }
+  | { readonly kind: 'offerHeard'; readonly kept: StoredOffer }
   /** A call for bids from `from` was received by gossip and accepted by the topic's validator. */
   | { readonly kind: 'callHeard'; readonly from: SiteName; readonly note: string }
   | { readonly kind: 'capacityObserved'; readonly capacity: CapacityRecord }
@@ -115,9 +115,9 @@ export type Event = { readonly at: number } & (
       readonly usual?: NoticeConstraints
     }
   /** Requests a quote for a job. Its document is validated but unsigned. */
-  | { readonly kind: 'quoteRequested'; readonly request: string; readonly document: WishedJob }
+  | { readonly kind: 'quoteRequested'; readonly request: string; readonly document: ConstrainedJob }
   /** Requests an estimate from the cached offers, without contacting any site. */
-  | { readonly kind: 'estimateRequested'; readonly request: string; readonly document: WishedJob }
+  | { readonly kind: 'estimateRequested'; readonly request: string; readonly document: ConstrainedJob }
   /** The ownership of a key was proven by the method `how`, and verified. */
   | {
       readonly kind: 'keyProven'
@@ -133,7 +133,7 @@ export type Event = { readonly at: number } & (
       readonly key: string
     }
   /** The authority of a project has responded. */
-  | { readonly kind: 'projectHeard'; readonly project: string; readonly heard: HeardProject }
+  | { readonly kind: 'projectHeard'; readonly project: string; readonly heard: CachedProject }
   /** An administrative action was performed, to be recorded in the admin log. */
   | { readonly kind: 'acted'; readonly who: string; readonly what: string; readonly entry?: number }
   | { readonly kind: 'personForgotten'; readonly request: string; readonly user: string }
@@ -164,7 +164,7 @@ export type Event = { readonly at: number } & (
   | {
       readonly kind: 'policyRequested'
       readonly request: string
-      readonly policy: PolicyConstraint
+      readonly policy: PolicyRequest
     }
   | { readonly kind: 'grantRequested'; readonly request: string; readonly grant: GrantFields }
   /** A home requests more of a project's allowance. */

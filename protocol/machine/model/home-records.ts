@@ -8,7 +8,7 @@ import type { TaskReport, UsageTotal } from '../../rules/jobs/run.ts'
 import type { TaskReason } from '../../rules/jobs/task-reason.ts'
 import type { Wait } from '../../rules/jobs/wait-reason.ts'
 import type { Rates } from '../../rules/ledger/tariff.ts'
-import type { UnfitReason } from '../../rules/market/announce.ts'
+import type { IneligibleReason } from '../../rules/market/announce.ts'
 import type { Bid, BidRefusalReason } from '../../rules/market/bid.ts'
 import type { InputTree } from '../../rules/market/contract.ts'
 
@@ -48,10 +48,10 @@ export interface Job {
   /** Number of tasks with files that were not returned, and the first of these tasks. */
   readonly incomplete?: { readonly tasks: number; readonly first: number }
   /** Hosts that returned tasks of this job, oldest first. */
-  readonly refusedBy?: readonly GivenBack[]
+  readonly refusedBy?: readonly ReturnedBy[]
 }
 
-export interface GivenBack {
+export interface ReturnedBy {
   readonly site: SiteName
   readonly epochMs: number
   /** The reason given by the site; absent in old records. */
@@ -69,7 +69,7 @@ export type JobState =
 
 export type AuctionEntry =
   | { readonly kind: 'asked' }
-  | { readonly kind: 'unfit'; readonly reason: UnfitReason; readonly detail: string }
+  | { readonly kind: 'unfit'; readonly reason: IneligibleReason; readonly detail: string }
   | { readonly kind: 'refused'; readonly reason: BidRefusalReason; readonly detail: string }
   | { readonly kind: 'silent' }
   | { readonly kind: 'late' }
@@ -85,10 +85,10 @@ export type AuctionEntry =
       readonly rank: number
       readonly awarded: number
       /** Set if a constraint of the job excludes the bid; `detail` is shown to users. */
-      readonly leftOut?: { readonly reason: LeftOutReason; readonly detail: string }
+      readonly leftOut?: { readonly reason: ExclusionReason; readonly detail: string }
     }
 
-export type LeftOutReason = 'too_late' | 'too_dear' | 'too_many_sites'
+export type ExclusionReason = 'too_late' | 'too_dear' | 'too_many_sites'
 
 export interface Auction {
   /** 16 hex digits. */
@@ -110,7 +110,7 @@ export interface Auction {
 }
 
 /** Number of sites by reason. */
-export type Unnamed = { readonly [reason in UnfitReason]?: number }
+export type Unnamed = { readonly [reason in IneligibleReason]?: number }
 
 export interface OwnPrice {
   readonly rates: Rates

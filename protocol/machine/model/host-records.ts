@@ -157,7 +157,7 @@ export type CallOutcome =
   | { readonly kind: 'expired' }
 
 /** A call that is waiting for the pricing program's response. */
-export interface OpenQuestion {
+export interface OpenQuery {
   readonly home: SiteName
   readonly call: Announcement
 }

@@ -15,7 +15,7 @@ export interface ReceiptNumber {
 /**
  * A statement of this site whose receipt has not arrived yet. `saidEpochMs` is when it was issued.
  */
-export interface WantedReceipt {
+export interface MissingReceipt {
   readonly sid: Sid
   /** The leaf hash, in hex. */
   readonly leaf: string
@@ -23,7 +23,7 @@ export interface WantedReceipt {
 }
 
 /** Proof that a statement of this site is in its addressee's log. */
-export interface KeptReceipt extends ReceiptNumber {
+export interface StoredReceipt extends ReceiptNumber {
   readonly peer: SiteName
   /** The statement's index in the log of `peer`. */
   readonly index: number
@@ -97,11 +97,11 @@ export interface PrunedRecord {
 
 export interface LogTables {
   /** By `receiptKey`: statements whose receipts are missing. */
-  receiptsWanted: WantedReceipt
+  receiptsWanted: MissingReceipt
   /** By peer: number of missing receipts. */
   receiptsMissing: number
   /** Cold. By the sid of the local statement. */
-  receipts: KeptReceipt
+  receipts: StoredReceipt
   /**
    * Cold. By `placeKey` and sid: the index in another log at which a receipt proves a statement.
    */

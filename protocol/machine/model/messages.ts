@@ -30,7 +30,7 @@ import { sentReportShape } from '../../rules/jobs/run.ts'
 import { evidenceBytesMax } from '../../rules/ledger/evidence.ts'
 import { renewalsMax } from '../../rules/ledger/membership.ts'
 import { trancheDocumentShape } from '../../rules/market/contract.ts'
-import { ordersOpenMax } from './control-records.ts'
+import { commandsOpenMax } from './control-records.ts'
 
 const note = text({ bytesMax: limits.statementBytes })
 const count = integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
@@ -245,7 +245,7 @@ export const messageShape = union('kind', {
    * Carries control commands (`orders`) for the tasks of a tranche, in numerical order. They are
    * resent until acknowledged.
    */
-  control: openRecord({ tranche: trancheId(), orders: list(orderShape, { max: ordersOpenMax }) }),
+  control: openRecord({ tranche: trancheId(), orders: list(orderShape, { max: commandsOpenMax }) }),
   /**
    * Confirms that all commands up to `through` were executed, except those in `refused`, where
    * `words` is the reason.
@@ -254,7 +254,7 @@ export const messageShape = union('kind', {
     tranche: trancheId(),
     // The home continues from this number, so its successor must still be in range.
     through: integer({ min: 0, max: commandNumberMax }),
-    refused: list(openRecord({ n: count, words: text({ bytesMax: 512 }) }), { max: ordersOpenMax }),
+    refused: list(openRecord({ n: count, words: text({ bytesMax: 512 }) }), { max: commandsOpenMax }),
   }),
   /**
    * Announces that the home sends no further tasks under this contract, so the host may free its

@@ -5,7 +5,7 @@ import type { SiteName } from '../../base/ids.ts'
 import type { Microcredits } from '../../base/units.ts'
 import type { Constraints } from '../../rules/jobs/constraints.ts'
 import type { JobDocument } from '../../rules/jobs/job.ts'
-import type { Unfit } from '../../rules/market/announce.ts'
+import type { Ineligibility } from '../../rules/market/announce.ts'
 import type { Plan } from '../../rules/market/plans.ts'
 import type { Auction } from './home-records.ts'
 
@@ -60,7 +60,7 @@ export interface Estimated {
   /** The highest cost among the eligible sites, capped at the budget. */
   readonly highest: Microcredits
   /** The first ineligible sites, with reasons. */
-  readonly unfit: readonly (Unfit & { readonly site: SiteName })[]
+  readonly unfit: readonly (Ineligibility & { readonly site: SiteName })[]
   readonly moreUnfit: number
 }
 

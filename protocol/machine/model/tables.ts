@@ -22,16 +22,16 @@ import {
 } from '../../rules/ledger/ledger.ts'
 import type { InputTree, OpenBid } from '../../rules/market/contract.ts'
 import type { GuestRules } from '../../rules/market/guests.ts'
-import type { ClusterOffer, KeptOffer } from '../../rules/market/offer.ts'
+import type { ClusterOffer, StoredOffer } from '../../rules/market/offer.ts'
 import type { HostPrices } from '../../rules/market/prices.ts'
-import type { OrderTables } from './control-records.ts'
+import type { ControlTables } from './control-records.ts'
 import type { Auction, HomeContract, HomeTask, HomeTranche, Job } from './home-records.ts'
 import type {
   AnsweredCall,
   HostContract,
   HostTask,
   HostTranche,
-  OpenQuestion,
+  OpenQuery,
   SubmitRefusals,
 } from './host-records.ts'
 import { coldLogTables, volatileLogTables, type LogTables } from './log-records.ts'
@@ -139,7 +139,7 @@ export interface CapacityMore {
   readonly attributes: Self['attributes']
 }
 
-export interface QueueFigures
+export interface QueueCapacityRecord
   extends
     Pick<
       CapacityRecord,
@@ -177,13 +177,13 @@ export interface CapacityRecord {
   /** Undefined if there are no resources other than cores and memory. */
   readonly more?: CapacityMore
   /** Capacity of the queues named in the price list. The values above exclude them. */
-  readonly queues?: readonly QueueFigures[]
+  readonly queues?: readonly QueueCapacityRecord[]
   /** Messages for the operator that explain why less capacity than configured is available. */
   readonly reasons?: readonly string[]
 }
 
 export interface CoreTables
-  extends LedgerTables, LogTables, NoticeTables, OrderTables, UsersTables, TrustTables {
+  extends LedgerTables, LogTables, NoticeTables, ControlTables, UsersTables, TrustTables {
   federationNote: string
   members: MemberRecord
   invites: { readonly expiresEpochMs: number; readonly usedBy: string }
@@ -265,14 +265,14 @@ export interface CoreTables
   /** Volatile. By site: progress in reading its copy of the statements between the two sites. */
   histories: { readonly cursor: string; readonly isRead: boolean; readonly isAhead: boolean }
   /** Volatile. By site. */
-  offers: KeptOffer
+  offers: StoredOffer
   /** Volatile. Key 'own'. */
   capacity: CapacityRecord
   /**
    * Volatile. Key 'own': the capacity for local jobs, if the offer describes guest capacity
    * [GUEST-4].
    */
-  ownFigures: OwnFigures
+  ownFigures: LocalCapacity
   /** By `queue/` or `queue/user`. */
   queueUse: QueueUse
   /** By user: recent usage, for fair share. */
@@ -284,7 +284,7 @@ export interface CoreTables
   /** Volatile. By `home/auction`: recent calls from other sites. */
   answeredCalls: AnsweredCall
   /** Volatile. By `home/auction`: open queries to the pricing program. */
-  openQuestions: OpenQuestion
+  openQuestions: OpenQuery
   /** Volatile. Key 'own': the pricing program's factor for the offer, if it has set one. */
   offerFactor: { readonly askedEpochMs: number; readonly factorPermille?: number }
   /** Volatile. Key 'own'. */
@@ -299,7 +299,7 @@ export interface CoreTables
   counters: number
 }
 
-export type OwnFigures = Pick<
+export type LocalCapacity = Pick<
   ClusterOffer,
   | 'cores_total'
   | 'cores_free'

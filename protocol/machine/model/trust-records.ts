@@ -59,7 +59,7 @@ export interface PaymentRecord {
 }
 
 /** The first proof that a site misbehaved in one epoch. */
-export interface KeptEvidence {
+export interface StoredEvidence {
   readonly accused: SiteName
   readonly epoch: number
   readonly proof: EvidenceKind
@@ -105,7 +105,7 @@ export interface TrustTables extends RelationTables {
   /** Key 'own': why this site has stopped issuing statements [RECOVER-1]. */
   quarantine: { readonly peer: SiteName; readonly detail: string; readonly epochMs: number }
   /** By `accused/epoch`. */
-  evidence: KeptEvidence
+  evidence: StoredEvidence
   /** By contract sid: contracts whose home has left more unaccepted than agreed [EXPOSURE-2]. */
   exposed: { readonly home: SiteName; readonly epochMs: number; readonly detail: string }
   /** By peer: the last reconciliation, and the offers since then. */

@@ -36,7 +36,7 @@ export interface KnownKey {
 }
 
 /** An admin log entry. `what` describes the action in command-line syntax. */
-export interface Act {
+export interface AdminAction {
   readonly epochMs: number
   readonly who: string
   readonly what: string
@@ -44,7 +44,7 @@ export interface Act {
   readonly entry?: number
 }
 
-export interface HeardProject {
+export interface CachedProject {
   /** The project's users at this site. */
   readonly people: readonly string[]
   /** The per-user limit for a period; absent if unlimited. */
@@ -59,14 +59,14 @@ export interface UsersTables {
   /** By user key in hex, or by the hash of an SSH key's line. */
   keys: KnownKey
   /** The admin log, by 15-digit timestamp and sequence number. */
-  acts: Act
+  acts: AdminAction
   /**
    * By a user's key in `spending` without the month: the last month of the period, and the
    * allowance that the user was notified is nearly spent.
    */
   allowancesTold: string
   /** By project: the latest response from its authority. */
-  projects: HeardProject
+  projects: CachedProject
   /**
    * Volatile. By `payer/month`: the amount spent. By `payer/held`: the amount currently reserved.
    */

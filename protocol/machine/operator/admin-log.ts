@@ -4,10 +4,10 @@ import type { EventOf } from '../model/events.ts'
 import type { Turn } from '../model/turn.ts'
 
 const retentionMs = 400 * 86_400_000
-export const actsMax = 10_000
+export const adminLogEntriesMax = 10_000
 
 /** Appends an entry, and deletes the oldest entries beyond the age and count limits. */
-export function onActed({ view, now }: Turn, { who, what, entry }: EventOf<'acted'>): void {
+export function onAdminAction({ view, now }: Turn, { who, what, entry }: EventOf<'acted'>): void {
   const time = String(now).padStart(15, '0')
   let number = 0
   while (view.get('acts', `${time}/${number}`)) number++
@@ -19,6 +19,6 @@ export function onActed({ view, now }: Turn, { who, what, entry }: EventOf<'acte
   })
   const all = [...view.entries('acts')].toSorted(([a], [b]) => (a < b ? -1 : 1))
   for (const [at, [key, { epochMs }]] of all.entries()) {
-    if (now - epochMs > retentionMs || all.length - at > actsMax) view.remove('acts', key)
+    if (now - epochMs > retentionMs || all.length - at > adminLogEntriesMax) view.remove('acts', key)
   }
 }

@@ -13,7 +13,7 @@ import { finishResolvedOf } from '../host/claims.ts'
 import { issue } from '../ledger/delivery.ts'
 import type { OperatorRequest } from '../model/operator-requests.ts'
 import type { Turn } from '../model/turn.ts'
-import { answered, answerFromLedger, conflict, notFound, type Answered } from './responses.ts'
+import { succeeded, resultFromLedger, conflict, notFound, type OperatorResult } from './responses.ts'
 
 type RequestOf<V> = Extract<OperatorRequest, { readonly verb: V }>
 type Found = Outcome<HoldRecord, { readonly code: string; readonly detail: string }>
@@ -67,7 +67,7 @@ function findFinal(turn: Turn, prefix: string, as: 'home' | 'host' | 'either'): 
 }
 
 /** Rejects ending a hold while its results are still in transit. */
-function tooEarly(turn: Turn, hold: HoldRecord): Answered | undefined {
+function tooEarly(turn: Turn, hold: HoldRecord): OperatorResult | undefined {
   const tranche = turn.view.get('homeTranches', trancheIdOf(hold.sid))
   if (tranche?.state.kind !== 'live' || hasAllResults(turn, tranche)) return undefined
   return conflict(
@@ -77,14 +77,14 @@ function tooEarly(turn: Turn, hold: HoldRecord): Answered | undefined {
 }
 
 /** Updates the hold's tranche after a statement was issued. */
-function after(turn: Turn, hold: HoldRecord, result: Answered): Answered {
+function after(turn: Turn, hold: HoldRecord, result: OperatorResult): OperatorResult {
   if (!result.ok) return result
   if (hold.home === turn.self.site) freeIfEnded(turn, trancheIdOf(hold.sid))
   else finishResolvedOf(turn, hold.home)
   return result
 }
 
-export function accept(turn: Turn, { hold: prefix, amount }: RequestOf<'accept'>): Answered {
+export function accept(turn: Turn, { hold: prefix, amount }: RequestOf<'accept'>): OperatorResult {
   const found = findHold(turn, prefix)
   if (!found.ok) return found
   const hold = found.value
@@ -96,7 +96,7 @@ export function accept(turn: Turn, { hold: prefix, amount }: RequestOf<'accept'>
   const claim = hold.claims.at(-1)
   if (hold.state === 'done') {
     const accepted = formatCredits(hold.accepted)
-    return answered(`hold ${short(hold.sid)} is done: ${accepted} was accepted`)
+    return succeeded(`hold ${short(hold.sid)} is done: ${accepted} was accepted`)
   }
   if (!claim || hold.endedIndex > 0) {
     return conflict(`hold ${short(hold.sid)} is ${hold.state} and has no open claim`)
@@ -109,7 +109,7 @@ export function accept(turn: Turn, { hold: prefix, amount }: RequestOf<'accept'>
   }
   if (requested < hold.accepted || (requested === hold.accepted && requested < hold.asks)) {
     const detail = `${formatCredits(hold.accepted)} is already accepted`
-    return requested === hold.accepted ? answered(detail) : conflict(detail)
+    return requested === hold.accepted ? succeeded(detail) : conflict(detail)
   }
   const final = claim.final === 1 && requested === claim.amount ? 1 : 0
   const issued = issue(turn, {
@@ -123,11 +123,11 @@ export function accept(turn: Turn, { hold: prefix, amount }: RequestOf<'accept'>
   return after(
     turn,
     hold,
-    answerFromLedger(issued, hold.host, `accepted ${formatCredits(requested)}`),
+    resultFromLedger(issued, hold.host, `accepted ${formatCredits(requested)}`),
   )
 }
 
-export function dispute(turn: Turn, request: RequestOf<'dispute'>): Answered {
+export function dispute(turn: Turn, request: RequestOf<'dispute'>): OperatorResult {
   const found = findFinal(turn, request.hold, 'home')
   if (!found.ok) return found
   const { hold, claim } = found.value
@@ -145,7 +145,7 @@ export function dispute(turn: Turn, request: RequestOf<'dispute'>): Answered {
   const rest = microcredits(claim.amount - request.contested)
   const detail = `contested ${formatCredits(request.contested)}, accepted ${formatCredits(rest)}`
   if (hold.disputed === request.reason && hold.accepted === rest)
-    return answered(`already ${detail}`)
+    return succeeded(`already ${detail}`)
   const issued = issue(turn, {
     kind: 'dispute',
     to: hold.host,
@@ -155,10 +155,10 @@ export function dispute(turn: Turn, request: RequestOf<'dispute'>): Answered {
     reason: request.reason,
     doc: request.doc,
   })
-  return after(turn, hold, answerFromLedger(issued, hold.host, detail))
+  return after(turn, hold, resultFromLedger(issued, hold.host, detail))
 }
 
-export function offer(turn: Turn, { hold: prefix, amount }: RequestOf<'offer'>): Answered {
+export function offer(turn: Turn, { hold: prefix, amount }: RequestOf<'offer'>): OperatorResult {
   const found = findFinal(turn, prefix, 'either')
   if (!found.ok) return found
   const { hold, other } = found.value
@@ -176,13 +176,13 @@ export function offer(turn: Turn, { hold: prefix, amount }: RequestOf<'offer'>):
       proposal.hold === hold.sid &&
       proposal.from === turn.self.site &&
       proposal.amount === amount
-    if (same) return answered(`already ${detail}: ${short(sid)} is pending`)
+    if (same) return succeeded(`already ${detail}: ${short(sid)} is pending`)
   }
   const issued = issue(turn, { kind: 'resolve', to: other, side: 'offer', hold: hold.sid, amount })
-  return answerFromLedger(issued, other, detail)
+  return resultFromLedger(issued, other, detail)
 }
 
-export function agree(turn: Turn, { hold: prefix, amount }: RequestOf<'agree'>): Answered {
+export function agree(turn: Turn, { hold: prefix, amount }: RequestOf<'agree'>): OperatorResult {
   const found = findFinal(turn, prefix, 'either')
   if (!found.ok) return found
   const { hold, other } = found.value
@@ -193,7 +193,7 @@ export function agree(turn: Turn, { hold: prefix, amount }: RequestOf<'agree'>):
     newest = { sid: sid as Sid, n: proposal.n, amount: proposal.amount }
   }
   if (!newest) {
-    if (hold.state === 'done') return answered(`hold ${short(hold.sid)} is done`)
+    if (hold.state === 'done') return succeeded(`hold ${short(hold.sid)} is done`)
     return notFound(`${other} has made no proposal for hold ${short(hold.sid)}`)
   }
   if (amount !== undefined && amount !== newest.amount) {
@@ -203,11 +203,11 @@ export function agree(turn: Turn, { hold: prefix, amount }: RequestOf<'agree'>):
   }
   const issued = issue(turn, { kind: 'resolve', to: other, side: 'agree', resolve: newest.sid })
   const detail = `agreed to settle at ${formatCredits(newest.amount)}`
-  return after(turn, hold, answerFromLedger(issued, other, detail))
+  return after(turn, hold, resultFromLedger(issued, other, detail))
 }
 
 /** [CLAUSE-3] An operator may invoke the clause only after the agreed time, by the local clock. */
-export function clause(turn: Turn, { hold: prefix }: RequestOf<'clause'>): Answered {
+export function clause(turn: Turn, { hold: prefix }: RequestOf<'clause'>): OperatorResult {
   const found = findFinal(turn, prefix, 'host')
   if (!found.ok) return found
   const { hold, claim } = found.value
@@ -228,7 +228,7 @@ export function clause(turn: Turn, { hold: prefix }: RequestOf<'clause'>): Answe
         formatCredits(amount),
     )
   }
-  if (hold.clause >= amount) return answered(`already ${detail}`)
+  if (hold.clause >= amount) return succeeded(`already ${detail}`)
   const issued = issue(turn, {
     kind: 'resolve',
     to: hold.home,
@@ -238,16 +238,16 @@ export function clause(turn: Turn, { hold: prefix }: RequestOf<'clause'>): Answe
     amount,
     proof: '',
   })
-  return answerFromLedger(issued, hold.home, detail)
+  return resultFromLedger(issued, hold.home, detail)
 }
 
-export function ruling(turn: Turn, { hold: prefix, note }: RequestOf<'ruling'>): Answered {
+export function ruling(turn: Turn, { hold: prefix, note }: RequestOf<'ruling'>): OperatorResult {
   const found = findFinal(turn, prefix, 'either')
   if (!found.ok) return found
   const { hold, other } = found.value
   const read = readRuling(note)
   if (!read.ok) return conflict(`invalid ruling: ${read.refusal.detail}`)
-  if (hold.endedIndex > 0) return answered(`hold ${short(hold.sid)} is already ${hold.state}`)
+  if (hold.endedIndex > 0) return succeeded(`hold ${short(hold.sid)} is already ${hold.state}`)
   const { amount } = read.value.ruling
   const issued = issue(turn, {
     kind: 'resolve',
@@ -258,14 +258,14 @@ export function ruling(turn: Turn, { hold: prefix, note }: RequestOf<'ruling'>):
     note,
   })
   const detail = `settled by ruling at ${formatCredits(amount)}`
-  return after(turn, hold, answerFromLedger(issued, other, detail))
+  return after(turn, hold, resultFromLedger(issued, other, detail))
 }
 
 /** Reduces the claim by `amount`. Repeating the request has no effect. */
 export function forgive(
   turn: Turn,
   { hold: prefix, amount }: RequestOf<'forgive_claim'>,
-): Answered {
+): OperatorResult {
   const found = findFinal(turn, prefix, 'host')
   if (!found.ok) return found
   const { hold } = found.value
@@ -279,7 +279,7 @@ export function forgive(
   }
   const reduced = microcredits(hold.claimed - amount)
   const detail = `reduced the claim of ${formatCredits(hold.claimed)} to ${formatCredits(reduced)}`
-  if (hold.endedIndex > 0 || hold.asks <= reduced) return answered(`already ${detail} or less`)
+  if (hold.endedIndex > 0 || hold.asks <= reduced) return succeeded(`already ${detail} or less`)
   const issued = issue(turn, {
     kind: 'resolve',
     to: hold.home,
@@ -287,5 +287,5 @@ export function forgive(
     hold: hold.sid,
     amount: reduced,
   })
-  return after(turn, hold, answerFromLedger(issued, hold.home, detail))
+  return after(turn, hold, resultFromLedger(issued, hold.home, detail))
 }

@@ -10,7 +10,7 @@ import * as holds from './holds.ts'
 import * as pairs from './pairs.ts'
 import { refund, topup } from './refunds.ts'
 import * as relations from './relations.ts'
-import type { Answered } from './responses.ts'
+import type { OperatorResult } from './responses.ts'
 
 export function onOperatorRequest(
   turn: Turn,
@@ -22,7 +22,7 @@ export function onOperatorRequest(
   else answer(turn, request, { kind: 'refused', ...result.refusal })
 }
 
-function execute(turn: Turn, params: OperatorRequest): Answered {
+function execute(turn: Turn, params: OperatorRequest): OperatorResult {
   switch (params.verb) {
     case 'accept':
       return holds.accept(turn, params)

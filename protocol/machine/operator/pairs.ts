@@ -8,7 +8,7 @@ import { paymentReference } from '../../rules/ledger/allocation-payment.ts'
 import { balanceOf, creditLimit, exposure, isMember } from '../../rules/ledger/ledger.ts'
 import { readRuling, sealRuling } from '../../rules/ledger/ruling.ts'
 import { openHead, type HoldRecord } from '../../rules/ledger/tables.ts'
-import { giveUpHost } from '../home/reports.ts'
+import { abandonHost } from '../home/reports.ts'
 import { owedByAuthority } from '../host/allocation-limits.ts'
 import { abandon, endUnusedHold } from '../host/claims.ts'
 import { noteSource } from '../ledger/credit-limits.ts'
@@ -18,13 +18,13 @@ import { isNear, reach, wasMissed } from '../links/reach.ts'
 import type { OperatorRequest } from '../model/operator-requests.ts'
 import type { PaymentRecord } from '../model/trust-records.ts'
 import type { Turn } from '../model/turn.ts'
-import { answered, answerFromLedger, conflict, notFound, type Answered } from './responses.ts'
+import { succeeded, resultFromLedger, conflict, notFound, type OperatorResult } from './responses.ts'
 
 type RequestOf<V> = Extract<OperatorRequest, { readonly verb: V }>
 
 const paymentsMax = 10_000
 
-export function unknownSite(turn: Turn, site: SiteName): Answered | undefined {
+export function unknownSite(turn: Turn, site: SiteName): OperatorResult | undefined {
   if (site !== turn.self.site && isMember(turn.view, site)) return undefined
   return notFound(`${site} is not another member; see gridnode peers`)
 }
@@ -39,12 +39,12 @@ function knownPayment(
   site: SiteName,
   reference: string,
   payment: Omit<PaymentRecord, 'sid'>,
-): Answered | undefined {
+): OperatorResult | undefined {
   const known = turn.view.get('payments', paymentKey(site, reference))
   if (!known) return undefined
   const same =
     known.kind === payment.kind && known.amount === payment.amount && known.payer === payment.payer
-  if (same) return answered(`already recorded in statement ${known.sid.slice(0, 16)}`)
+  if (same) return succeeded(`already recorded in statement ${known.sid.slice(0, 16)}`)
   return conflict(
     `reference '${reference}' is already used for ${formatCredits(known.amount)}; choose ` +
       'another with --reference',
@@ -69,7 +69,7 @@ function overpaid(
   payer: SiteName,
   payee: SiteName,
   amount: bigint,
-): Answered | undefined {
+): OperatorResult | undefined {
   const owed = exposure(view, payer, payee) + amount
   const limit = creditLimit(view, payer, payee)
   if (owed <= 0n || owed <= limit) return undefined
@@ -79,7 +79,7 @@ function overpaid(
   )
 }
 
-export function settle(turn: Turn, request: RequestOf<'settle'>): Answered {
+export function settle(turn: Turn, request: RequestOf<'settle'>): OperatorResult {
   const { site, amount, payer, reference } = request
   const unknown = unknownSite(turn, site)
   if (unknown) return unknown
@@ -102,14 +102,14 @@ export function settle(turn: Turn, request: RequestOf<'settle'>): Answered {
     storePayment(turn, paymentKey(site, reference), { kind: 'offer', sid, amount, payer })
   }
   const who = payer === 'us' ? 'this site has' : `${site} has`
-  return answerFromLedger(
+  return resultFromLedger(
     issued,
     site,
     `recorded that ${who} paid ${formatCredits(amount)}; this takes effect when ${site} agrees`,
   )
 }
 
-export function agree(turn: Turn, { settle: prefix }: RequestOf<'settle_agree'>): Answered {
+export function agree(turn: Turn, { settle: prefix }: RequestOf<'settle_agree'>): OperatorResult {
   const { view, self } = turn
   const found = [...view.entries('ledgerProposals')].flatMap(([sid, proposal]) =>
     proposal.kind === 'settle' && proposal.to === self.site && sid.startsWith(prefix)
@@ -125,7 +125,7 @@ export function agree(turn: Turn, { settle: prefix }: RequestOf<'settle_agree'>)
   }
   if (!only) {
     for (const [key, { kind }] of view.entries('payments')) {
-      if (kind === 'agree' && key.includes(`/=${prefix}`)) return answered('already agreed')
+      if (kind === 'agree' && key.includes(`/=${prefix}`)) return succeeded('already agreed')
     }
     return notFound(
       `no payment ${prefix} is awaiting this site's agreement; see gridnode ledger open`,
@@ -140,7 +140,7 @@ export function agree(turn: Turn, { settle: prefix }: RequestOf<'settle_agree'>)
     const key = paymentKey(only.from, `=${only.sid}`)
     storePayment(turn, key, { kind: 'agree', sid, amount: only.amount, payer })
   }
-  return answerFromLedger(
+  return resultFromLedger(
     issued,
     only.from,
     `agreed: ${only.debtor} has paid ` + `${formatCredits(only.amount)}, ${only.reference}`,
@@ -150,7 +150,7 @@ export function agree(turn: Turn, { settle: prefix }: RequestOf<'settle_agree'>)
 export function forgive(
   turn: Turn,
   { site, amount, reference }: RequestOf<'forgive_balance'>,
-): Answered {
+): OperatorResult {
   const unknown = unknownSite(turn, site)
   if (unknown) return unknown
   const payment = { kind: 'forgive', amount, payer: 'them' } as const
@@ -167,14 +167,14 @@ export function forgive(
   if (issued.ok)
     storePayment(turn, paymentKey(site, reference), { ...payment, sid: issued.value.sid })
   const detail = `forgave ${formatCredits(amount)} of ${formatCredits(owed)}`
-  return answerFromLedger(issued, site, detail)
+  return resultFromLedger(issued, site, detail)
 }
 
 /** [GRANT-6] The host's receipt needs no agreement, because it only lowers the host's own claim. */
 export function settleAllocations(
   turn: Turn,
   { site, amount, reference }: RequestOf<'settle_allocations'>,
-): Answered {
+): OperatorResult {
   const unknown = unknownSite(turn, site)
   if (unknown) return unknown
   const payment = { kind: 'forgive', amount, payer: 'them' } as const
@@ -197,7 +197,7 @@ export function settleAllocations(
     reference: paymentReference({ amount, reference }),
   })
   if (issued.ok) storePayment(turn, paymentKey(site, name), { ...payment, sid: issued.value.sid })
-  return answerFromLedger(
+  return resultFromLedger(
     issued,
     site,
     `recorded that ${site} has paid ${formatCredits(amount)} ` +
@@ -206,7 +206,7 @@ export function settleAllocations(
 }
 
 /** Signs a ruling for the two disputing sites. It adds no entry to this site's ledger. */
-export function rule(turn: Turn, { hold, amount }: RequestOf<'rule'>): Answered {
+export function rule(turn: Turn, { hold, amount }: RequestOf<'rule'>): OperatorResult {
   const { view, self, now } = turn
   if (isQuarantined(turn))
     return conflict('this site is in quarantine; run gridnode ledger recover')
@@ -226,7 +226,7 @@ export function rule(turn: Turn, { hold, amount }: RequestOf<'rule'>): Answered 
 }
 
 /** [CLOSE-1] Ends all business with a site that has left permanently. Debts remain. */
-export function close(turn: Turn, { site, forgive: shouldForgive }: RequestOf<'close'>): Answered {
+export function close(turn: Turn, { site, forgive: shouldForgive }: RequestOf<'close'>): OperatorResult {
   const { view, self } = turn
   const unknown = unknownSite(turn, site)
   if (unknown) return unknown
@@ -254,7 +254,7 @@ export function close(turn: Turn, { site, forgive: shouldForgive }: RequestOf<'c
     endUnusedHold(turn, sid, `${site} has left the federation`, issueUnchecked)
   }
   if (shouldForgive) forgiveAll(turn, site, sids)
-  const tasks = giveUpHost(turn, site)
+  const tasks = abandonHost(turn, site)
   if (creditLimit(view, self.site, site) !== zeroMicrocredits) {
     const issued = issueUnchecked(turn, { kind: 'credit', to: site, limit: zeroMicrocredits })
     if (issued.ok) sids.push(issued.value.sid)

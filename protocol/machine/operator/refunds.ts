@@ -13,12 +13,12 @@ import { countRefund } from '../ledger/usage-months.ts'
 import type { JobUsage } from '../model/log-records.ts'
 import type { OperatorRequest } from '../model/operator-requests.ts'
 import type { Turn } from '../model/turn.ts'
-import { conflict, notFound, type Answered } from './responses.ts'
+import { conflict, notFound, type OperatorResult } from './responses.ts'
 
 type Request<Verb> = Extract<OperatorRequest, { readonly verb: Verb }>
 
 /** [ALLOW-8] A refund is recorded in the months of the job's charges, newest first. */
-export function refund(turn: Turn, request: Request<'refund'>): Answered {
+export function refund(turn: Turn, request: Request<'refund'>): OperatorResult {
   const { job: prefix, amount: requested } = request
   const { view, self, now } = turn
   const records = [...view.entries('jobUsage')]
@@ -68,7 +68,7 @@ export function refund(turn: Turn, request: Request<'refund'>): Answered {
 }
 
 /** [ALLOW-9] A top-up applies to the period that contains its month. */
-export function topup(turn: Turn, { payer: kind, name, amount }: Request<'topup'>): Answered {
+export function topup(turn: Turn, { payer: kind, name, amount }: Request<'topup'>): OperatorResult {
   const { view, self, now } = turn
   const isProject = kind === 'project'
   const payer = payerOf(self.people, isProject ? { user: '', project: name } : { user: name })
@@ -91,6 +91,6 @@ function unrefunded({ amount, refunded }: JobUsage): bigint {
   return amount - (refunded ?? 0n)
 }
 
-function done(amount: bigint, detail: string): Answered {
+function done(amount: bigint, detail: string): OperatorResult {
   return ok({ sids: [], detail, note: '', left: [], amount: String(amount) })
 }

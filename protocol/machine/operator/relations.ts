@@ -12,7 +12,7 @@ import { reach } from '../links/reach.ts'
 import type { RelationRequest } from '../model/relation-records.ts'
 import type { Turn } from '../model/turn.ts'
 import { close, unknownSite } from './pairs.ts'
-import { answered, conflict, notFound, type Answered } from './responses.ts'
+import { succeeded, conflict, notFound, type OperatorResult } from './responses.ts'
 
 type RequestOf<V> = Extract<RelationRequest, { readonly verb: V }>
 
@@ -21,7 +21,7 @@ const blocksMax = 10_000
 /**
  * [CLOSE-2] Closes the account with a site, and refuses it work and credit even if it reconnects.
  */
-export function retire(turn: Turn, { site, forgive }: RequestOf<'retire'>): Answered {
+export function retire(turn: Turn, { site, forgive }: RequestOf<'retire'>): OperatorResult {
   const { view } = turn
   const unknown = unknownSite(turn, site)
   if (unknown) return unknown
@@ -47,16 +47,16 @@ export function retire(turn: Turn, { site, forgive }: RequestOf<'retire'>): Answ
   })
 }
 
-export function reinstate(turn: Turn, { site }: RequestOf<'reinstate'>): Answered {
+export function reinstate(turn: Turn, { site }: RequestOf<'reinstate'>): OperatorResult {
   if (!isRetired(turn.view, site)) return notFound(`${site} is not retired; see gridnode peers`)
   turn.view.remove('departed', site)
   noteSource(turn, site, 'config')
   grantCredit(turn, site)
-  return answered(`${site} is no longer retired and receives the configured credit limit`)
+  return succeeded(`${site} is no longer retired and receives the configured credit limit`)
 }
 
 /** [BLOCK-1] Also cancels the blocked tasks that are already at this site. */
-export function block(turn: Turn, { verb: _, ...target }: RequestOf<'block'>): Answered {
+export function block(turn: Turn, { verb: _, ...target }: RequestOf<'block'>): OperatorResult {
   const { view, now } = turn
   const unknown = unknownSite(turn, target.site)
   if (unknown) return unknown
@@ -76,10 +76,10 @@ export function block(turn: Turn, { verb: _, ...target }: RequestOf<'block'>): A
     const why = whyBlocked(turn, tranche.home, user)
     if (why !== undefined) tasks += endGuest(turn, tranche, why)
   }
-  return answered(`${key} is blocked; tasks being cancelled: ${tasks}`)
+  return succeeded(`${key} is blocked; tasks being cancelled: ${tasks}`)
 }
 
-export function unblock({ view }: Turn, target: RequestOf<'unblock'>): Answered {
+export function unblock({ view }: Turn, target: RequestOf<'unblock'>): OperatorResult {
   const key = blockKey(target)
   if (!view.get('blocked', key)) {
     return notFound(`${key} is not blocked; see gridnode guests blocked`)
@@ -88,10 +88,10 @@ export function unblock({ view }: Turn, target: RequestOf<'unblock'>): Answered 
   const still = view.get('blocked', target.site)
     ? `, but the entire site ${target.site} still is`
     : ''
-  return answered(`${key} is no longer blocked${still}`)
+  return succeeded(`${key} is no longer blocked${still}`)
 }
 
-export function creditByConfig(turn: Turn, { site }: RequestOf<'credit_default'>): Answered {
+export function creditByConfig(turn: Turn, { site }: RequestOf<'credit_default'>): OperatorResult {
   const unknown = unknownSite(turn, site)
   if (unknown) return unknown
   if (isRetired(turn.view, site)) return conflict(`${site} is retired and cannot receive credit`)
@@ -100,7 +100,7 @@ export function creditByConfig(turn: Turn, { site }: RequestOf<'credit_default'>
   }
   noteSource(turn, site, 'config')
   const later = grantCredit(turn, site) ? ', as soon as it is connected' : ''
-  return answered(
+  return succeeded(
     `${site} receives the configured credit limit of ` +
       `${formatCredits(configuredLimit(turn, site))}${later}`,
   )

@@ -6,27 +6,27 @@ import { describeLedgerRefusal, type LedgerRefusal } from '../../rules/ledger/re
 import type { NotReady } from '../links/readiness.ts'
 import type { OperatorResponse } from '../model/operator-requests.ts'
 
-export type Answered = Outcome<OperatorResponse, { readonly code: string; readonly detail: string }>
+export type OperatorResult = Outcome<OperatorResponse, { readonly code: string; readonly detail: string }>
 
-export function answered(detail: string, ...sids: readonly Sid[]): Answered {
+export function succeeded(detail: string, ...sids: readonly Sid[]): OperatorResult {
   return ok({ sids, detail, note: '', left: [] })
 }
 
-export function conflict(detail: string): Answered {
+export function conflict(detail: string): OperatorResult {
   return refuse({ code: 'conflict', detail })
 }
 
-export function notFound(detail: string): Answered {
+export function notFound(detail: string): OperatorResult {
   return refuse({ code: 'not_found', detail })
 }
 
 /** Converts the result of issuing a statement to a response for the operator. */
-export function answerFromLedger(
+export function resultFromLedger(
   issued: Outcome<{ readonly sid: Sid }, LedgerRefusal | NotReady>,
   to: SiteName,
   detail: string,
-): Answered {
-  if (issued.ok) return answered(detail, issued.value.sid)
+): OperatorResult {
+  if (issued.ok) return succeeded(detail, issued.value.sid)
   const { refusal } = issued
   switch (refusal.reason) {
     case 'not_heard':

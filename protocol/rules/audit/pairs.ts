@@ -226,7 +226,7 @@ function checkGrants(logs: readonly LogSummary[]): Finding[] {
  * Returns one of `sites` that has not closed the old sequence of the log's author. Statements that
  * were issued to it before the database was lost may be missing.
  */
-export function unclosed(
+export function findUnclosedPeer(
   { site, directions }: LogSummary,
   { epoch, sites }: { readonly epoch: number; readonly sites: readonly SiteName[] },
 ): SiteName | undefined {

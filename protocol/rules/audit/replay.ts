@@ -15,7 +15,7 @@ import {
 import { emptyFrontier, root } from '../../base/merkle.ts'
 import type { View } from '../../base/tables.ts'
 import { logFederation, logPlaced, type SignatureCheck } from '../ledger/entry.ts'
-import { contractsForgotten } from '../ledger/pairs.ts'
+import { contractPurgeCutoff } from '../ledger/pairs.ts'
 import { describeLedgerRefusal, type LedgerRefusal } from '../ledger/refusal.ts'
 import {
   everybody,
@@ -71,7 +71,7 @@ export interface Finding {
 }
 
 /** A head of another log, as recorded by a `heads` statement in this log. */
-export interface HeadSaid {
+export interface RecordedHead {
   readonly index: number
   readonly origin: string
   readonly size: number
@@ -111,7 +111,7 @@ export interface LogSummary {
   /** Commitments for which the auditor has the documents. */
   readonly opened: ReadonlySet<Hash>
   /** The newest recorded heads of other logs, at most `recordedHeadsMax`. */
-  readonly headsSaid: readonly HeadSaid[]
+  readonly headsSaid: readonly RecordedHead[]
   /**
    * Index of each of the site's genesis entries, by epoch. An older log is identical up to there.
    */
@@ -122,7 +122,7 @@ export interface LogSummary {
   readonly saidUntilEpochMs: number
 }
 
-export const headsSaidMax = 4_096
+export const recordedHeadsMax = 4_096
 
 /** A parsed leaf that awaits replay: its statement, or the parse error. */
 export type ReadLeaf = ParsedStatement | LedgerRefusal
@@ -228,7 +228,7 @@ function openSeen(self: SiteName): {
   summary(): Seen
 } {
   const epochsFrom = new Map<number, number>()
-  let headsSaid: HeadSaid[] = []
+  let headsSaid: RecordedHead[] = []
   let newestEpochMs = 0
   let saidUntilEpochMs = 0
   return {
@@ -239,10 +239,10 @@ function openSeen(self: SiteName): {
       if (statement.kind === 'genesis') epochsFrom.set(statement.e, index)
       if (statement.kind !== 'heads') return
       for (const head of statement.heads) headsSaid.push({ index, ...head })
-      if (headsSaid.length > 2 * headsSaidMax) headsSaid = headsSaid.slice(-headsSaidMax)
+      if (headsSaid.length > 2 * recordedHeadsMax) headsSaid = headsSaid.slice(-recordedHeadsMax)
     },
     summary: () => ({
-      headsSaid: headsSaid.slice(-headsSaidMax),
+      headsSaid: headsSaid.slice(-recordedHeadsMax),
       epochsFrom,
       newestEpochMs,
       saidUntilEpochMs,
@@ -291,7 +291,7 @@ function replayLater(
     if (agreed?.kind === 'reconcile') {
       forgetBefore(agreed, {
         index: agreed.index,
-        contractsEpochMs: contractsForgotten(agreed.atEpochMs, statement.at),
+        contractsEpochMs: contractPurgeCutoff(agreed.atEpochMs, statement.at),
       })
     }
     if (logged.value.kind === 'logged') return []

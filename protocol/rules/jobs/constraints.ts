@@ -43,7 +43,7 @@ export function ceilingsText(ceilings: {
 }
 
 /** Largest supported value of `sites_max`. */
-export const sitesAtOnceMax = 3
+export const concurrentSitesMax = 3
 
 const time = () => integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
 
@@ -83,7 +83,7 @@ export const constraintFields = {
   /** Maximum prices. An empty record removes the limits. */
   at_most: optional(ceilingsShape),
   /** Maximum number of sites that run the job concurrently; 0 means unlimited. */
-  sites_max: optional(integer({ min: 0, max: sitesAtOnceMax })),
+  sites_max: optional(integer({ min: 0, max: concurrentSitesMax })),
   /**
    * All or nothing: no task runs unless one plan within the budget finishes all tasks within this
    * many seconds of the first auction round; 0 disables the requirement.

@@ -14,7 +14,7 @@ import { hasSameContent } from './results.ts'
 export type Past = readonly { readonly path: string; readonly versions: readonly string[] }[]
 
 /** The input and output files of a task. */
-export interface LeftFiles {
+export interface TaskFiles {
   readonly job: JobId
   readonly outputs: readonly OutputPattern[]
   /** The inputs as the owner submitted them (`sent`) and as the task received them (`given`). */
@@ -31,7 +31,7 @@ export interface Inherited {
 
 /** Merges files in the order in which their tasks finished. */
 export interface Inheritance {
-  add(taskFiles: LeftFiles): void
+  add(taskFiles: TaskFiles): void
   /** Applies the changes to `sent`. Returns a refusal, such as too_many, if the tree is invalid. */
   over(sent: Manifest): Outcome<Inherited, StageRefusal>
 }
@@ -168,7 +168,7 @@ function newerOf(first: Change, second: Change): Change | undefined {
 type LinkChanges = Map<string, string | undefined>
 
 /** Records link changes. If two tasks change a link, the one that finished later wins. */
-function noteLinks({ sent, given, left, outputs }: LeftFiles, changes: LinkChanges): void {
+function noteLinks({ sent, given, left, outputs }: TaskFiles, changes: LinkChanges): void {
   const original = new Map(sent.links?.map(({ path, target }) => [path, target]))
   const kept = new Map(left.links?.map(({ path, target }) => [path, target]))
   const absentNow = (given.links ?? []).filter(({ path }) => !kept.has(path))
@@ -188,7 +188,7 @@ function changedLinks({ links = [] }: Manifest, changes: LinkChanges): readonly 
 
 /** Records created and removed directories. Manifests list only empty directories. */
 function noteDirectories(
-  { given, left }: LeftFiles,
+  { given, left }: TaskFiles,
   { created, removed }: { created: Set<string>; removed: Set<string> },
 ): void {
   if (given.directories.length === 0 && left.directories.length === 0) return
@@ -198,7 +198,7 @@ function noteDirectories(
 }
 
 /** Returns the names for conflict copies of a file from `job`, in order of use [INHERIT-2]. */
-export function besideNames(path: string, job: JobId | string): string[] {
+export function conflictCopyNames(path: string, job: JobId | string): string[] {
   const name = `${path}.gridnode-${decimalOf(job)}`
   return Array.from({ length: conflictCopiesMax }, (_, at) =>
     at === 0 ? name : `${name}-${at + 1}`,
@@ -255,7 +255,7 @@ function applyChanges(
   for (const { path, change } of [...late, ...conflicts]) {
     const both = `${change.job} ${path}`
     if (exhausted.has(both)) continue
-    const freeName = besideNames(path, change.job)
+    const freeName = conflictCopyNames(path, change.job)
       .map((name) => (isFree(name) ? name : name.replaceAll('/', '_')))
       .find((name) => [absent, change.version].includes(versionOf(files.get(name))))
     if (freeName === undefined) exhausted.add(both)

@@ -29,7 +29,7 @@ import {
 } from '../../base/shape.ts'
 import { formatBytes } from '../../base/units.ts'
 import { grantNamePattern } from '../ledger/statement.ts'
-import { chunkFault, chunkShape, licenseShape } from './needs.ts'
+import { chunkMismatch, chunkShape, licenseShape } from './needs.ts'
 import { projectPattern } from './users/account-map.ts'
 
 const name = text({ bytesMax: 128, pattern: /^[^\u0000-\u001f\u007f]{1,128}$/ })
@@ -217,7 +217,7 @@ export function tasksOf(document: JobDocument): Outcome<Ranges, JobRefusal> {
   if (names.size !== document.environment.length) {
     return refuse({ reason: 'bad_environment', detail: 'duplicate environment variable' })
   }
-  const problem = chunkFault(document)
+  const problem = chunkMismatch(document)
   if (problem !== undefined) return refuse({ reason: 'bad_chunks', detail: problem })
   return ok(tasks)
 }

@@ -43,7 +43,7 @@ export interface TreeRoot {
   readonly sizeBytes: number
 }
 
-export type PathFault =
+export type PathError =
   | 'empty'
   | 'too_long'
   | 'absolute'
@@ -65,7 +65,7 @@ export type StageRefusal =
       readonly count: number
       readonly countMax: number
     }
-  | { readonly reason: 'bad_path'; readonly path: string; readonly fault: PathFault }
+  | { readonly reason: 'bad_path'; readonly path: string; readonly fault: PathError }
   | { readonly reason: 'unsorted'; readonly path: string; readonly before: string }
   | { readonly reason: 'path_conflict'; readonly path: string; readonly above: string }
   | {
@@ -120,7 +120,7 @@ export function comparePaths(left: string, right: string): number {
 }
 
 /** [STAGE-3] Validates a relative path. Returns the error, or undefined if the path is valid. */
-export function pathFault(path: string): PathFault | undefined {
+export function pathErrorOf(path: string): PathError | undefined {
   if (path === '') return 'empty'
   if (exceedsBytes(path, limits.pathBytes)) return 'too_long'
   if (path.startsWith('/')) return 'absolute'
@@ -319,7 +319,7 @@ export function describeStageRefusal(refusal: StageRefusal): string {
     case 'too_many':
       return `${refusal.count} ${refusal.what} exceed the limit of ${refusal.countMax}`
     case 'bad_path':
-      return `path ${quote(refusal.path)} ${faultTexts[refusal.fault]}`
+      return `path ${quote(refusal.path)} ${pathErrorTexts[refusal.fault]}`
     case 'unsorted':
       return `${quote(refusal.path)} after ${quote(refusal.before)}: duplicate or out of order`
     case 'path_conflict':
@@ -337,7 +337,7 @@ export function describeStageRefusal(refusal: StageRefusal): string {
 const slash = 0x2f
 const controlCharacter = /[\u0000-\u001f\u007f-\u009f]/
 
-export const faultTexts: Readonly<Record<PathFault, string>> = {
+export const pathErrorTexts: Readonly<Record<PathError, string>> = {
   empty: 'is empty',
   too_long: `is longer than ${limits.pathBytes} bytes`,
   absolute: "is absolute; specify it relative to the job's directory",
@@ -379,7 +379,7 @@ function checkLinks(links: readonly ManifestLink[]): StageRefusal | undefined {
 
 function checkOrder(paths: readonly string[]): StageRefusal | undefined {
   for (const path of paths) {
-    const fault = pathFault(path)
+    const fault = pathErrorOf(path)
     if (fault) return { reason: 'bad_path', path, fault }
   }
   for (let i = 1; i < paths.length; i++) {

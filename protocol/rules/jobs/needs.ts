@@ -53,7 +53,7 @@ export const needsShape = record({
 export type Needs = Shaped<typeof needsShape>
 
 /** The fields of a job document that request resources. */
-export interface Asking {
+export interface ResourceRequest {
   readonly cores: number
   readonly memory_mib: number
   readonly gpus?: number
@@ -63,7 +63,7 @@ export interface Asking {
 }
 
 /** Returns undefined for a job that needs only cores, memory and time, as most do. */
-export function needsOf(job: Asking): Needs | undefined {
+export function needsOf(job: ResourceRequest): Needs | undefined {
   const { chunks, gpus = 0, licences = [] } = job
   const abilities: Ability[] = []
   const several = chunks !== undefined && (chunks.length > 1 || chunks[0]!.nodes > 1)
@@ -77,7 +77,7 @@ export function needsOf(job: Asking): Needs | undefined {
 }
 
 /** [NEED-7] Checks that a job's chunks add up to its totals. Returns the error, if any. */
-export function chunkFault(job: Asking): string | undefined {
+export function chunkMismatch(job: ResourceRequest): string | undefined {
   if (!job.chunks) return undefined
   let [cores, memoryMib, gpus] = [0, 0, 0]
   for (const chunk of job.chunks) {
@@ -102,7 +102,7 @@ export type LargestTask = Shaped<typeof largestShape>
 export const largestMax = 16
 
 /** A site's resources, according to its offer or the host's own data. */
-export interface Holdings {
+export interface SiteResources {
   readonly coresTotal: number
   readonly coresPerTaskMax: number
   readonly memoryMibPerTaskMax: number
@@ -114,7 +114,7 @@ export interface Holdings {
   readonly largest?: readonly LargestTask[]
 }
 
-export interface Lack {
+export interface ResourceRefusal {
   readonly reason: 'cores' | 'memory' | 'ability' | 'nodes' | 'gpus' | 'licences'
   readonly detail: string
 }
@@ -129,12 +129,12 @@ const abilityTexts: Readonly<Record<Ability, string>> = {
 }
 
 /** Checks whether the site can ever run a task of this size. Returns the first reason why not. */
-export function lackOf(
+export function checkResources(
   task: { readonly cores: number; readonly memory_mib: number; readonly needs?: Needs | undefined },
-  site: Holdings,
-): Outcome<undefined, Lack> {
+  site: SiteResources,
+): Outcome<undefined, ResourceRefusal> {
   const { needs } = task
-  const no = (reason: Lack['reason'], detail: string): Outcome<never, Lack> =>
+  const no = (reason: ResourceRefusal['reason'], detail: string): Outcome<never, ResourceRefusal> =>
     refuse({ reason, detail })
   // Each piece must fit on one node.
   const pieces = needs?.chunks ?? [{ ...task, nodes: 1, gpus: needs?.gpus ?? 0 }]
@@ -178,14 +178,14 @@ export function lackOf(
  * [NEED-8] Checks that the resources are available in combination. This fails if no node has both
  * the cores and the memory, or if the queues with such nodes have a shorter walltime limit.
  */
-export function misfitOf(
+export function checkResourceCombination(
   task: {
     readonly cores: number
     readonly memory_mib: number
     readonly walltime_seconds: number
     readonly needs?: Needs | undefined
   },
-  { largest = [] }: Holdings,
+  { largest = [] }: SiteResources,
 ): Outcome<undefined, { readonly reason: 'memory' | 'walltime'; readonly detail: string }> {
   if (largest.length === 0) return ok(undefined)
   for (const { cores, memory_mib: memory } of task.needs?.chunks ?? [task]) {

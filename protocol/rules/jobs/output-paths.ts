@@ -28,7 +28,7 @@ export interface StreamPaths {
   readonly error: string | undefined
 }
 
-export interface TaskPlace {
+export interface TaskLocation {
   readonly task: number
   /** The site where the task ran. */
   readonly site: string
@@ -37,7 +37,7 @@ export interface TaskPlace {
 /** @param isDirectory whether a relative path is an existing directory */
 export function streamPaths(
   facts: StreamFacts,
-  location: TaskPlace,
+  location: TaskLocation,
   isDirectory: (path: string) => boolean = () => false,
 ): StreamPaths {
   const names = defaults(facts)
@@ -95,14 +95,14 @@ export function literalPattern(text: string): string {
 }
 
 /** Expands the variables in a pattern of the job's dialect. */
-export function expandPattern(facts: Facts, location: TaskPlace, pattern: string): string {
+export function expandPattern(facts: Facts, location: TaskLocation, pattern: string): string {
   return expandDialect(facts, location, pattern).replaceAll(
     /\$GN_X(24|25|5c|5e)/g,
     (_, code: string) => String.fromCharCode(Number.parseInt(code, 16)),
   )
 }
 
-function expandDialect(facts: Facts, location: TaskPlace, pattern: string): string {
+function expandDialect(facts: Facts, location: TaskLocation, pattern: string): string {
   switch (facts.dialect) {
     case 'slurm':
       return expandSlurm(facts, location, pattern)
@@ -120,7 +120,7 @@ function expandDialect(facts: Facts, location: TaskPlace, pattern: string): stri
  */
 function expandSlurm(
   { job, name, user, array }: Facts,
-  { task, site }: TaskPlace,
+  { task, site }: TaskLocation,
   pattern: string,
 ): string {
   if (pattern.includes('\\')) return pattern.replaceAll('\\', '')
@@ -150,7 +150,7 @@ function expandSlurm(
 /** Expands the PBS and Grid Engine forms `$NAME`, `${NAME}` and `^array_index^`. */
 function expandVariables(
   { job, name, user, array, dialect }: Facts,
-  { task, site }: TaskPlace,
+  { task, site }: TaskLocation,
   pattern: string,
 ): string {
   const id = decimalOf(job)

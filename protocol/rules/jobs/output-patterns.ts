@@ -3,7 +3,7 @@
 // components, so its cost is bounded.
 
 import { ok, refuse, type Outcome } from '../../base/outcome.ts'
-import { pathFault, type StageRefusal } from './manifest.ts'
+import { pathErrorOf, type StageRefusal } from './manifest.ts'
 
 export const outputPatternsMax = 256
 export const outputPatternBytesMax = 16 * 1024
@@ -35,7 +35,7 @@ export function parseOutputPatterns(
   for (const one of texts) {
     const directoryOnly = one.endsWith('/') && one !== '/'
     const path = directoryOnly ? one.slice(0, -1) : one
-    const fault = pathFault(path)
+    const fault = pathErrorOf(path)
     if (fault) return refuse({ reason: 'bad_path', path: one, fault })
     patterns.push({ text: one, names: path.split('/'), directoryOnly })
   }
@@ -71,12 +71,12 @@ export function enterName(
 }
 
 /** Checks whether nothing at or below this directory can match. */
-export function isHopeless(state: MatchState): boolean {
+export function canPrune(state: MatchState): boolean {
   return state.every((positions) => positions.length === 0)
 }
 
 /** Returns the indexes of the patterns that match in this state. */
-export function takenBy(
+export function matchingPatterns(
   patterns: readonly OutputPattern[],
   state: MatchState,
   kind: 'file' | 'directory',
@@ -100,7 +100,7 @@ export function matchOutputs(
     (path: string): boolean => {
       let state = matchAtRoot(patterns)
       for (const name of path.split('/')) state = enterName(patterns, state, name)
-      const by = takenBy(patterns, state, kind)
+      const by = matchingPatterns(patterns, state, kind)
       for (const index of by) used.add(index)
       return by.length > 0
     }

@@ -44,7 +44,7 @@ export interface QueueRules extends Zone {
   readonly urgentSeconds: number
 }
 
-export interface QueueAsk {
+export interface QueueRequest {
   readonly queue?: string
   readonly user: string
   readonly project?: string
@@ -77,7 +77,7 @@ export function queueOf(
 /** Checks whether the queue admits a new job. */
 export function admitted(
   rules: QueueRules,
-  job: QueueAsk,
+  job: QueueRequest,
   size: { readonly tasks: number; readonly all: QueueUse; readonly user: QueueUse },
 ): Outcome<QueueRule, QueueRefusal> {
   const no = (reason: QueueRefusal['reason'], detail: string): Outcome<never, QueueRefusal> =>
@@ -118,7 +118,7 @@ export function admitted(
   return ok(queue)
 }
 
-function mayUse(queue: QueueRule, { user, project = '' }: QueueAsk): boolean {
+function mayUse(queue: QueueRule, { user, project = '' }: QueueRequest): boolean {
   for (const entry of queue.access) {
     const denies = entry.startsWith('-')
     const who = denies ? entry.slice(1) : entry
@@ -133,7 +133,7 @@ function mayUse(queue: QueueRule, { user, project = '' }: QueueAsk): boolean {
   return false
 }
 
-export interface QueueRoom {
+export interface QueueHeadroom {
   readonly tasks: number
   /** Why no task can be placed; `wait` gives the earliest time, if known. */
   readonly why: string
@@ -143,12 +143,12 @@ export interface QueueRoom {
 /**
  * [QUEUE-5] Returns how many more tasks of a job may be placed now, capped by the caller's limit.
  */
-export function roomIn(
+export function queueHeadroom(
   rules: QueueRules,
   queue: QueueRule,
   use: { readonly user: string; readonly all: QueueUse; readonly own: QueueUse },
   { most, nowMs }: { readonly most: number; readonly nowMs: number },
-): QueueRoom {
+): QueueHeadroom {
   const opens = opensAt(queue.hours, nowMs, rules)
   if (opens > nowMs) {
     const wait = { reason: 'queue_closed', untilEpochMs: opens } as const
@@ -222,7 +222,7 @@ export interface Used {
 }
 
 /** Returns the decayed usage, which halves with each half-life. */
-export function faded(used: Used, nowMs: number, halfLifeSeconds: number): number {
+export function decayedUsage(used: Used, nowMs: number, halfLifeSeconds: number): number {
   const halfLives = Math.max(0, nowMs - used.atEpochMs) / (halfLifeSeconds * 1_000)
   if (halfLives > 60) return 0
   const whole = Math.floor(halfLives)

@@ -26,7 +26,7 @@ import { constraintFields } from './constraints.ts'
 import { afterShape, userSignerName } from './job.ts'
 
 /** Actions that modify a job, followed by read-only queries. */
-export const verbs = [
+export const jobActions = [
   'hold',
   'release',
   'alter',
@@ -37,9 +37,9 @@ export const verbs = [
   'move',
   'cancel',
 ] as const
-export const looks = ['locate', 'list', 'status', 'why', 'logs', 'fetch', 'peek', 'exec'] as const
+export const jobQueries = ['locate', 'list', 'status', 'why', 'logs', 'fetch', 'peek', 'exec'] as const
 /** Actions on the user's keys at the home [NAME-3] rather than on a job. */
-export const userVerbs = ['account', 'claim'] as const
+export const userActions = ['account', 'claim'] as const
 
 /** Signal names, without the SIG prefix. */
 export const signalNames = [
@@ -107,7 +107,7 @@ export const execShape = record({
 export type Exec = Shaped<typeof execShape>
 
 export const requestShape = record({
-  verb: oneOf(...verbs, ...looks, ...userVerbs),
+  verb: oneOf(...jobActions, ...jobQueries, ...userActions),
   /** A job id or a prefix of one; '' for `list`. */
   job: text({ bytesMax: 12, pattern: /^([0-9a-f]{4,12})?$/ }),
   user: text({ bytesMax: 64, pattern: /^[A-Za-z0-9._-]{1,64}$/ }),
@@ -144,7 +144,7 @@ export const requestShape = record({
   operator: optional(integer({ min: 0, max: 1 })),
 })
 export type JobRequest = Shaped<typeof requestShape>
-export type Verb = (typeof verbs)[number]
+export type JobAction = (typeof jobActions)[number]
 
 export const requestAgeMsMax = 10 * 60_000
 export const requestBytesMax = 128 * 1024
@@ -224,6 +224,6 @@ function tooOld({ at }: JobRequest, nowMs: number): RequestRefusal | undefined {
   return { reason: 'too_old', detail }
 }
 
-export function isVerb(word: JobRequest['verb']): word is Verb {
-  return (verbs as readonly string[]).includes(word)
+export function isJobAction(word: JobRequest['verb']): word is JobAction {
+  return (jobActions as readonly string[]).includes(word)
 }

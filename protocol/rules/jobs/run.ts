@@ -273,7 +273,7 @@ export function addUsage(left: UsageTotal, right: UsageTotal): UsageTotal {
 }
 
 /** Returns the maximum of each field. */
-export function mostUsage(left: UsageTotal, right: UsageTotal): UsageTotal {
+export function maxUsage(left: UsageTotal, right: UsageTotal): UsageTotal {
   const max = (field: keyof UsageTotal): number => Math.max(left[field], right[field])
   return { tasks: max('tasks'), core_s: max('core_s'), gib_s: max('gib_s') }
 }
@@ -300,7 +300,7 @@ export function joinTimes(
 }
 
 /** Returns the minimum of each field. */
-export function leastUsage(left: UsageTotal, right: UsageTotal): UsageTotal {
+export function minUsage(left: UsageTotal, right: UsageTotal): UsageTotal {
   const min = (field: keyof UsageTotal): number => Math.min(left[field], right[field])
   return { tasks: min('tasks'), core_s: min('core_s'), gib_s: min('gib_s') }
 }

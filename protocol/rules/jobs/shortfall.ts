@@ -2,7 +2,7 @@
 // needs.ts decides whether a site is too small.
 
 import { formatBytes, formatDuration } from '../../base/units.ts'
-import type { Asking, Holdings } from './needs.ts'
+import type { ResourceRequest, SiteResources } from './needs.ts'
 import type { Obstacle } from './wait-reason.ts'
 
 export type SizeReason = 'cores' | 'memory' | 'gpus' | 'nodes' | 'walltime'
@@ -16,12 +16,12 @@ export interface Shortfall {
   readonly isPerNode: boolean
 }
 
-type Task = Asking & { readonly walltime_seconds: number }
+type Task = ResourceRequest & { readonly walltime_seconds: number }
 
 export function shortfallOf(
   reason: SizeReason,
   task: Task,
-  site: Holdings & { readonly walltimeSecondsMax: number },
+  site: SiteResources & { readonly walltimeSecondsMax: number },
 ): Shortfall {
   const pieces = task.chunks ?? [{ ...task, nodes: 1 }]
   const cores = Math.max(...pieces.map((piece) => piece.cores))

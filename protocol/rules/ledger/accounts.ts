@@ -141,7 +141,7 @@ function addSettled(
 ): Done {
   const current = account(view, creditor, debtor)
   const headroom = microcreditsMax - current.settled
-  if (own && amount > headroom) return tooMuch('amount', headroom, amount)
+  if (own && amount > headroom) return refuseExcess('amount', headroom, amount)
   post(view, current, { settled: amount })
   return done
 }
@@ -168,7 +168,7 @@ export function propose(
   // Only the newest reconciliation can be agreed to, so older ones may be evicted.
   const keepsAll = proposal.from === self && proposal.kind !== 'reconcile'
   if (keepsAll && pending.length >= ownProposalsMax) {
-    return tooMuch('pending proposals', ownProposalsMax, pending.length + 1)
+    return refuseExcess('pending proposals', ownProposalsMax, pending.length + 1)
   }
   // Sort by time, because numbers restart in each epoch.
   const oldest = pending.toSorted(([, a], [, b]) => a.atEpochMs - b.atEpochMs || a.n - b.n)[0]
@@ -211,10 +211,10 @@ export function wrongState(detail: string): Done {
   return refuse({ reason: 'wrong_state', detail })
 }
 
-export function fell(field: string, before: bigint | number, found: bigint | number): Done {
+export function refuseDecrease(field: string, before: bigint | number, found: bigint | number): Done {
   return refuse({ reason: 'fell', field, before: String(before), found: String(found) })
 }
 
-export function tooMuch(field: string, max: bigint | number, found: bigint | number): Done {
+export function refuseExcess(field: string, max: bigint | number, found: bigint | number): Done {
   return refuse({ reason: 'too_much', field, max: String(max), found: String(found) })
 }

@@ -9,7 +9,7 @@ import {
   done,
   proposalFor,
   propose,
-  tooMuch,
+  refuseExcess,
   unknownReference,
   wrongState,
   type Done,
@@ -34,7 +34,7 @@ export function disputeUsage(
   const claim = hold.claims.find(({ sid, final }) => sid === statement.usage && final === 1)
   if (!claim) return unknownReference('final usage', statement.usage)
   const { contested, reason } = statement
-  if (contested > claim.amount) return tooMuch('contested', claim.amount, contested)
+  if (contested > claim.amount) return refuseExcess('contested', claim.amount, contested)
   const disputed = reason || '-'
   converge(view, hold, { accepted: claim.amount - contested, disputed }, entry)
   return done
@@ -69,7 +69,7 @@ export function resolveHold(
   }
   if (hold.claimedFinal === 0) return wrongState('the final usage has not been claimed yet')
   if (!mayBeAccepted(hold, statement.from === entry.self)) return wrongState('the hold has ended')
-  if (statement.amount > hold.claimed) return tooMuch('amount', hold.claimed, statement.amount)
+  if (statement.amount > hold.claimed) return refuseExcess('amount', hold.claimed, statement.amount)
   switch (statement.side) {
     case 'offer':
       return propose(view, entry, statement.n, {
@@ -136,7 +136,7 @@ function applyClause(
   const claim = hold.claims.find(({ sid, final }) => sid === statement.usage && final === 1)
   if (!claim) return unknownReference('final usage', statement.usage)
   const max = clauseMax(view, hold)
-  if (statement.amount > max) return tooMuch('amount under the clause', max, statement.amount)
+  if (statement.amount > max) return refuseExcess('amount under the clause', max, statement.amount)
   const clause = microcredits(largest(hold.clause, statement.amount))
   view.put('ledgerHolds', hold.sid, { ...hold, clause })
   return done

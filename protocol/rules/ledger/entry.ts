@@ -13,7 +13,7 @@ import type { View } from '../../base/tables.ts'
 import { checkKeys, erasOf, keyOf, keysAt, withKeys } from './keys.ts'
 import { renewalsMax } from './membership.ts'
 import { directionOf } from './pairs.ts'
-import { carryOut } from './publics.ts'
+import { applyStatement } from './publics.ts'
 import type { LedgerRefusal } from './refusal.ts'
 import {
   everybody,
@@ -112,7 +112,7 @@ export function logPlaced(
     return ok({ kind: 'duplicate', compared: position.value === 'same' })
   }
   if (statement.kind !== 'genesis' && statement.kind !== 'key') {
-    const applied = carryOut(view, statement, { sid, index: head.frontier.size, self })
+    const applied = applyStatement(view, statement, { sid, index: head.frontier.size, self })
     if (!applied.ok) return applied
   }
   // Nothing below can fail.

@@ -61,7 +61,7 @@ export interface EvidenceContext {
   keysOf(site: SiteName): MemberKeys | undefined
 }
 
-export interface ProvenLie {
+export interface ProvenMisbehavior {
   readonly accused: SiteName
   /** The epoch of the accused site. */
   readonly epoch: number
@@ -85,7 +85,7 @@ export type EvidenceRefusal =
 
 type Refused = { readonly ok: false; readonly refusal: EvidenceRefusal }
 type Checked<T> = Outcome<T, EvidenceRefusal>
-type Misbehavior = Omit<ProvenLie, 'kind' | 'doc'>
+type Misbehavior = Omit<ProvenMisbehavior, 'kind' | 'doc'>
 
 /** Returns the verification context of the log in `view`. */
 export function evidenceContext(view: View<LedgerTables>): EvidenceContext {
@@ -106,7 +106,7 @@ export function readEvidence(document: string): Outcome<Evidence, Malformed> {
 /**
  * [EVIDENCE-2] Verifies a proof and identifies the accused site. Every site gets the same result.
  */
-export function checkEvidence(document: string, context: EvidenceContext): Checked<ProvenLie> {
+export function checkEvidence(document: string, context: EvidenceContext): Checked<ProvenMisbehavior> {
   const read = readEvidence(document)
   if (!read.ok) return read
   const misbehavior = misbehaviorIn(read.value, context)

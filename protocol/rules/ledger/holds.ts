@@ -18,9 +18,9 @@ import {
   creditLimit,
   done,
   exposure,
-  fell,
+  refuseDecrease,
   post,
-  tooMuch,
+  refuseExcess,
   unknownReference,
   wrongState,
   type Done,
@@ -52,7 +52,7 @@ export function offerContract(
     return unknownReference(`tariff of ${statement.to}`, statement.tariff)
   }
   if (statement.factor_permille > tariff.factor_permille_max) {
-    return tooMuch('factor_permille', tariff.factor_permille_max, statement.factor_permille)
+    return refuseExcess('factor_permille', tariff.factor_permille_max, statement.factor_permille)
   }
   const { kind: _kind, e: _e, fed: _fed, from, to, n: _n, prev: _prev, at, ...terms } = statement
   view.put('ledgerContracts', sid, {
@@ -101,11 +101,11 @@ export function askHold(
     return wrongState('the contract was offered more than 30 days ago')
   }
   if (statement.tasks > contract.terms.tasks_max) {
-    return tooMuch('tasks', contract.terms.tasks_max, statement.tasks)
+    return refuseExcess('tasks', contract.terms.tasks_max, statement.tasks)
   }
   const current = account(view, host, home)
   const headroom = microcreditsMax - current.posted - current.held - current.asked
-  if (statement.amount > headroom) return tooMuch('amount', headroom, statement.amount)
+  if (statement.amount > headroom) return refuseExcess('amount', headroom, statement.amount)
   const grant = statement.grant === '' ? undefined : view.get('ledgerGrants', statement.grant)
   if (statement.grant !== '') {
     if (grant?.grantee !== home) return unknownReference(`allocation of ${home}`, statement.grant)
@@ -117,7 +117,7 @@ export function askHold(
     const over = isNew ? statement.amount > free : statement.amount > grant.amount
     if (over) return refuse({ reason: 'over_grant', free, amount: statement.amount })
     const sums = microcreditsMax - grant.held - grant.spent
-    if (statement.amount > sums) return tooMuch('amount', sums, statement.amount)
+    if (statement.amount > sums) return refuseExcess('amount', sums, statement.amount)
   }
   view.put('ledgerHolds', sid, {
     sid,
@@ -214,12 +214,12 @@ export function claimUsage(
   if (hold.state !== 'held') return wrongState(`the hold is in state ${hold.state}, expected held`)
   if (hold.claimedFinal === 1) return wrongState('the final usage has already been claimed')
   for (const field of ['tasks', 'core_s', 'gib_s'] as const) {
-    if (statement[field] < hold.used[field]) return fell(field, hold.used[field], statement[field])
+    if (statement[field] < hold.used[field]) return refuseDecrease(field, hold.used[field], statement[field])
   }
-  if (statement.amount < hold.claimed) return fell('amount', hold.claimed, statement.amount)
-  if (statement.tasks > hold.tasks) return tooMuch('tasks', hold.tasks, statement.tasks)
+  if (statement.amount < hold.claimed) return refuseDecrease('amount', hold.claimed, statement.amount)
+  if (statement.tasks > hold.tasks) return refuseExcess('tasks', hold.tasks, statement.tasks)
   if (hold.claims.length >= openClaimsMax) {
-    return tooMuch('the number of unaccepted claims', openClaimsMax, hold.claims.length + 1)
+    return refuseExcess('the number of unaccepted claims', openClaimsMax, hold.claims.length + 1)
   }
   const expected = chargeFor(view, hold, statement)
   if (statement.amount !== expected) {
@@ -274,9 +274,9 @@ export function acceptUsage(
   if (!claim) return unknownReference('(or superseded) usage claim', statement.usage)
   // The host may have agreed to a higher amount in a statement that crossed this one.
   if (statement.amount < hold.accepted && hold.claimedFinal === 0) {
-    return fell('amount', hold.accepted, statement.amount)
+    return refuseDecrease('amount', hold.accepted, statement.amount)
   }
-  if (statement.amount > claim.amount) return tooMuch('amount', claim.amount, statement.amount)
+  if (statement.amount > claim.amount) return refuseExcess('amount', claim.amount, statement.amount)
   const settles = claim.final === 1 && statement.amount === claim.amount
   if (statement.final !== (settles ? 1 : 0)) {
     return wrongState('final must be set if and only if a final usage is accepted in full')

@@ -19,20 +19,20 @@ import {
 import type { LedgerTables, MemberKeys, RetiredKeys } from './tables.ts'
 
 /** The part of a statement's sequence position that determines its key. */
-export interface KeyPlace {
+export interface KeyPosition {
   readonly e: number
   readonly to: string
   readonly n: number
 }
 
 /** Returns the keys of `member` that are valid at a position, or undefined for an unknown epoch. */
-export function keysAt(member: MemberKeys, position: KeyPlace): SiteKeys | undefined {
+export function keysAt(member: MemberKeys, position: KeyPosition): SiteKeys | undefined {
   const covering = member.retired.find((one) => one.epoch === position.e && covers(one, position))
   if (covering) return covering.keys
   return position.e === member.epoch ? member.keys : undefined
 }
 
-function covers({ endedBy, last }: RetiredKeys, { to, n }: KeyPlace): boolean {
+function covers({ endedBy, last }: RetiredKeys, { to, n }: KeyPosition): boolean {
   if (endedBy === 0) return true
   if (to === everybody) return n < endedBy
   return n <= (last.find(({ site }) => site === to)?.n ?? 0)

@@ -66,7 +66,7 @@ export const joinRequestShape = record({
 })
 export type JoinRequest = Shaped<typeof joinRequestShape>
 
-export const joinAnswerShape = record({
+export const joinResponseShape = record({
   /** The `federation` statement, whose sid is the federation id. */
   federation: note,
   members: list(
@@ -82,7 +82,7 @@ export const joinAnswerShape = record({
   ),
 })
 /** Lists all members, including the new site, in any order. */
-export type JoinResponse = Shaped<typeof joinAnswerShape>
+export type JoinResponse = Shaped<typeof joinResponseShape>
 
 export function formatJoinToken(token: JoinToken): string {
   const base64 = toBase64(new TextEncoder().encode(encode(unshape(token))))
@@ -129,12 +129,12 @@ export function readJoinRequest(encoded: string): Outcome<JoinRequest, Malformed
   return read(joinRequestShape, encoded, 2 * limits.statementBytes)
 }
 
-export function encodeJoinAnswer(response: JoinResponse): string {
+export function encodeJoinResponse(response: JoinResponse): string {
   return encode(unshape(response))
 }
 
-export function readJoinAnswer(encoded: string): Outcome<JoinResponse, Malformed> {
-  return read(joinAnswerShape, encoded, limits.messageBytes)
+export function readJoinResponse(encoded: string): Outcome<JoinResponse, Malformed> {
+  return read(joinResponseShape, encoded, limits.messageBytes)
 }
 
 function read<T>(shape: Shape<T>, encoded: string, bytesMax: number): Outcome<T, Malformed> {

@@ -193,7 +193,7 @@ function purge(
     if (hold.endedIndex > 0 && hold.endedIndex < index) view.remove('ledgerHolds', sid)
     else used.add(hold.contract)
   }
-  const earliest = contractsForgotten(atEpochMs, at)
+  const earliest = contractPurgeCutoff(atEpochMs, at)
   for (const [sid, contract] of Array.from(view.entries('ledgerContracts'))) {
     if (!isOurs(contract) || used.has(contract.sid) || contract.offeredEpochMs >= earliest) continue
     view.remove('ledgerContracts', sid)
@@ -204,7 +204,7 @@ function purge(
  * Returns the purge cutoff for contracts. By the timestamps that both sites have agreed on, a
  * contract offered before it can get no new holds.
  */
-export function contractsForgotten(offeredEpochMs: number, agreedEpochMs: number): number {
+export function contractPurgeCutoff(offeredEpochMs: number, agreedEpochMs: number): number {
   return Math.min(offeredEpochMs, agreedEpochMs) - contractLifeMs
 }
 

@@ -27,7 +27,7 @@ import type {
 import { openHead, type LedgerTables } from './tables.ts'
 
 /** Validates a statement against the ledger state and applies it (rules 5 to 13). */
-export function carryOut(
+export function applyStatement(
   view: View<LedgerTables>,
   statement: PublicStatement | PairStatement,
   entry: Entry,

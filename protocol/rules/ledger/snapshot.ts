@@ -328,7 +328,7 @@ const tables = (Object.keys(codecs) as SnapshotTable[]).toSorted((a, b) =>
 const byName = new Map(tables.map((table) => [nameOf(table), table]))
 
 /** The schema of each table's records, by the table's name in the snapshot. */
-export const bookShapes: ReadonlyMap<string, Described> = new Map(
+export const snapshotShapes: ReadonlyMap<string, Described> = new Map(
   tables.map((table) => [nameOf(table), codecs[table].shape]),
 )
 

@@ -88,7 +88,7 @@ export interface PublicFields {
 /**
  * A statement's position in its sequence. `at` is the author's time (epoch ms) and is not trusted.
  */
-export interface Place {
+export interface SequencePosition {
   readonly e: number
   readonly fed: FederationId
   readonly from: SiteName
@@ -101,17 +101,17 @@ export type FederationStatement = {
   readonly kind: 'federation'
   readonly at: number
 } & FederationFields
-export type GenesisStatement = { readonly kind: 'genesis'; readonly to: typeof everybody } & Place &
+export type GenesisStatement = { readonly kind: 'genesis'; readonly to: typeof everybody } & SequencePosition &
   GenesisFields
 /** New keys, signed by the root key. */
-export type KeyStatement = { readonly kind: 'key'; readonly to: typeof everybody } & Place &
+export type KeyStatement = { readonly kind: 'key'; readonly to: typeof everybody } & SequencePosition &
   KeyFields
 export type PublicStatement = {
-  [K in keyof PublicFields]: { readonly kind: K; readonly to: typeof everybody } & Place &
+  [K in keyof PublicFields]: { readonly kind: K; readonly to: typeof everybody } & SequencePosition &
     PublicFields[K]
 }[keyof PublicFields]
 export type PairStatement = {
-  [K in keyof PairFields]: { readonly kind: K; readonly to: SiteName } & Place & PairFields[K]
+  [K in keyof PairFields]: { readonly kind: K; readonly to: SiteName } & SequencePosition & PairFields[K]
 }[keyof PairFields]
 export type PlacedStatement = GenesisStatement | KeyStatement | PublicStatement | PairStatement
 export type Statement = FederationStatement | PlacedStatement

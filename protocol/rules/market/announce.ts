@@ -26,9 +26,9 @@ import {
 import { formatCredits, formatDuration, type Microcredits } from '../../base/units.ts'
 import { weekTime } from '../jobs/hours.ts'
 import type { JobDocument } from '../jobs/job.ts'
-import { lackOf, misfitOf, needsOf, needsShape, type Lack } from '../jobs/needs.ts'
+import { checkResources, checkResourceCombination, needsOf, needsShape, type ResourceRefusal } from '../jobs/needs.ts'
 import { valuesNamed, type Attributes, type Requirement } from '../jobs/requirements.ts'
-import { offerHoldings, type ClusterOffer } from './offer.ts'
+import { offerResources, type ClusterOffer } from './offer.ts'
 import { zoneOf } from './prices.ts'
 
 export const announcementShape = record({
@@ -88,11 +88,11 @@ export function readAnnouncement(
 }
 
 /** Why a site is ineligible, in order of precedence. The first reason that applies is shown. */
-export type UnfitReason =
+export type IneligibleReason =
   | 'placement'
   | 'unreachable'
   | 'draining'
-  | Lack['reason']
+  | ResourceRefusal['reason']
   | 'walltime'
   | 'requirements'
   | 'credit'
@@ -102,8 +102,8 @@ export type UnfitReason =
   | 'account'
   | 'gave_back'
 
-export interface Unfit {
-  readonly reason: UnfitReason
+export interface Ineligibility {
+  readonly reason: IneligibleReason
   readonly detail: string
 }
 
@@ -129,12 +129,12 @@ export interface Candidate {
 }
 
 /** Returns why the site is ineligible for the job, or undefined if it is eligible. */
-export function unfit(
+export function ineligibilityOf(
   job: JobDocument,
   requirement: Requirement | undefined,
   budgetLeft: Microcredits,
   candidate: Candidate,
-): Unfit | undefined {
+): Ineligibility | undefined {
   const { offer, own } = candidate
   const listed = job.sites.length === 0 || job.sites.includes(offer.site)
   if (!listed) return { reason: 'placement', detail: `the job allows only ${job.sites.join(', ')}` }
@@ -155,8 +155,8 @@ export function unfit(
     return { reason: 'draining', detail: closedText(offer) }
   }
   const { cores, memory_mib, walltime_seconds } = job
-  const [task, has] = [{ cores, memory_mib, needs: needsOf(job) }, offerHoldings(offer)]
-  const resources = lackOf(task, has)
+  const [task, has] = [{ cores, memory_mib, needs: needsOf(job) }, offerResources(offer)]
+  const resources = checkResources(task, has)
   if (!resources.ok) return resources.refusal
   if (job.walltime_seconds > offer.walltime_seconds_max) {
     const requested = formatDuration(job.walltime_seconds)
@@ -166,7 +166,7 @@ export function unfit(
       detail: `a task requests ${requested}, but the site allows at most ${max}`,
     }
   }
-  const combination = misfitOf({ ...task, walltime_seconds }, has)
+  const combination = checkResourceCombination({ ...task, walltime_seconds }, has)
   if (!combination.ok) return combination.refusal
   const met = requirement === undefined ? ok(true) : requirement(candidate.attributes)
   if (!met.ok) return { reason: 'requirements', detail: met.refusal.detail }
@@ -185,7 +185,7 @@ function closedText({ at, guests, prices }: ClusterOffer): string {
   return `the site accepts guest jobs from ${day} ${time} (site time)`
 }
 
-function unaffordable(budgetLeft: Microcredits, candidate: Candidate): Unfit | undefined {
+function unaffordable(budgetLeft: Microcredits, candidate: Candidate): Ineligibility | undefined {
   const { taskCap, creditLeft } = candidate
   if (creditLeft !== undefined && creditLeft < taskCap) {
     const detail =

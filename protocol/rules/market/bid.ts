@@ -27,7 +27,7 @@ import {
   type Shaped,
 } from '../../base/shape.ts'
 import { formatBytes, formatDuration } from '../../base/units.ts'
-import { lackOf, misfitOf, type Holdings } from '../jobs/needs.ts'
+import { checkResources, checkResourceCombination, type SiteResources } from '../jobs/needs.ts'
 import type { Announcement } from './announce.ts'
 
 const refusalReasons = [
@@ -50,7 +50,7 @@ const refusalReasons = [
 export type BidRefusalReason = (typeof refusalReasons)[number]
 
 const head = { fed: hash(), auction: hex({ bytes: 8 }), host: siteName() }
-export const answerShape = union('kind', {
+export const bidResponseShape = union('kind', {
   bid: record({
     kind: literal('bid'),
     ...head,
@@ -78,21 +78,21 @@ export const answerShape = union('kind', {
 /** Limit on the cores of waiting tasks, as a multiple of the host's total cores. */
 const backlogFactorMax = 16
 
-export type BidResponse = Shaped<typeof answerShape>
+export type BidResponse = Shaped<typeof bidResponseShape>
 export type Bid = Extract<BidResponse, { kind: 'bid' }>
 
-export function sealBidAnswer(response: BidResponse, signer: Signer): string {
+export function sealBidResponse(response: BidResponse, signer: Signer): string {
   return seal(response.kind, unshape(response), signer).note
 }
 
 /** [BID-10] Parses and verifies a response, which is accepted only from the site that signed it. */
-export function readBidAnswer(
+export function readBidResponse(
   note: string,
   expected: { federation: FederationId; from: SiteName; verifier: Verifier },
 ): Outcome<BidResponse, { reason: 'malformed'; detail: string }> {
   const sealed = parseSealed(note, { bytesMax: limits.statementBytes })
   if (!sealed.ok) return sealed
-  const decoded = shaped(answerShape, sealed.value.body)
+  const decoded = shaped(bidResponseShape, sealed.value.body)
   if (!decoded.ok) return decoded
   const response = decoded.value
   const isInvalid =
@@ -106,7 +106,7 @@ export function readBidAnswer(
 }
 
 /** The host state that determines a bid. Reserved amounts cover open bids and open contracts. */
-export interface HostState extends Holdings {
+export interface HostState extends SiteResources {
   readonly coresFree: number
   readonly coresReserved: number
   readonly memoryMibTotal: number
@@ -137,7 +137,7 @@ export interface HostState extends Holdings {
   readonly secondsUntilStart: number
 }
 
-export interface BidRoom {
+export interface BidCapacity {
   readonly slots: number
   readonly queueSlots: number
   readonly queueSeconds: number
@@ -147,18 +147,18 @@ export interface BidRoom {
 export function considerAnnouncement(
   call: Announcement,
   host: HostState,
-): Outcome<BidRoom, { reason: BidRefusalReason; detail: string }> {
+): Outcome<BidCapacity, { reason: BidRefusalReason; detail: string }> {
   const no = (
     reason: BidRefusalReason,
     detail: string,
   ): Outcome<never, { reason: BidRefusalReason; detail: string }> => refuse({ reason, detail })
-  const resources = lackOf(call, host)
+  const resources = checkResources(call, host)
   if (!resources.ok) return resources
   if (call.walltime_seconds > host.walltimeSecondsMax) {
     const [requested, max] = [call.walltime_seconds, host.walltimeSecondsMax].map(formatDuration)
     return no('walltime', `a task requests ${requested}, but the site allows at most ${max}`)
   }
-  const combination = misfitOf(call, host)
+  const combination = checkResourceCombination(call, host)
   if (!combination.ok) return combination
   if (host.outOfHours !== undefined) return no('walltime', host.outOfHours)
   if (host.noAccount !== undefined) return no('account', host.noAccount)
@@ -200,7 +200,7 @@ function mayWait({ tasks }: Announcement, host: HostState): boolean {
   return host.queueCores > 0 && waiting <= max
 }
 
-function capacityFor(call: Announcement, host: HostState): BidRoom {
+function capacityFor(call: Announcement, host: HostState): BidCapacity {
   const coresLeft = host.coresFree - host.coresReserved
   const memoryLeft = host.memoryMibFree - host.memoryMibReserved
   const byCores = Math.floor(coresLeft / call.cores)

@@ -143,13 +143,13 @@ export function disagreement(
   return same ? undefined : 'the terms do not match the bid'
 }
 
-export interface ContractRoom {
+export interface ContractCapacity {
   readonly slots: number
   readonly queueSlots: number
 }
 
 /** [CONTRACT-5] Returns the maximum open tasks of a contract: the slots of the bid plus half. */
-export function tasksCommittedMax({ slots, queueSlots }: ContractRoom): number {
+export function tasksCommittedMax({ slots, queueSlots }: ContractCapacity): number {
   const capacity = slots + queueSlots
   return capacity + Math.ceil(capacity / 2)
 }
@@ -165,7 +165,7 @@ const slotWorkMs = 10_000
  * [CONTRACT-7] Returns how many short tasks share one slot: ten seconds of work, estimated from
  * completed tasks, and at most `max`.
  */
-export function tasksPerPlace({ tasks, ms }: Ran, max: number): number {
+export function tasksPerSlot({ tasks, ms }: Ran, max: number): number {
   if (tasks === 0) return 1
   return Math.max(1, Math.min(max, Math.floor((slotWorkMs * tasks) / Math.max(1, ms))))
 }
@@ -179,7 +179,7 @@ export function tasksPerPlace({ tasks, ms }: Ran, max: number): number {
 export function tasksToCommit(options: {
   readonly waiting: number
   readonly outstanding: number
-  readonly room: ContractRoom
+  readonly room: ContractCapacity
   readonly slotsElsewhere: number
   readonly brief?: boolean
   readonly perPlace?: number

@@ -32,7 +32,7 @@ export function latestStart({ endMs, startMs, walltimeSeconds }: Times, speed: n
   return Math.min(startMs, endMs - runMs(walltimeSeconds, speed) - reserveMs)
 }
 
-export interface TimedRoom {
+export interface TimedCapacity {
   readonly slots: number
   readonly queueSlots: number
   /** Maximum wait until a queue slot starts its task. */
@@ -41,9 +41,9 @@ export interface TimedRoom {
 }
 
 /** [AWARD-6] Returns the slots of a site that can start their first task in time. */
-export function roomInTime(
+export function capacityInTime(
   times: Times,
-  capacity: TimedRoom,
+  capacity: TimedCapacity,
   nowMs: number,
 ): { readonly slots: number; readonly queueSlots: number } {
   const latest = latestStart(times, capacity.speedPermille)
@@ -54,8 +54,8 @@ export function roomInTime(
 }
 
 /** Returns how many tasks a site can start in time, running them consecutively in its slots. */
-export function tasksInTime(times: Times, capacity: TimedRoom, nowMs: number): number {
-  const { slots, queueSlots } = roomInTime(times, capacity, nowMs)
+export function tasksInTime(times: Times, capacity: TimedCapacity, nowMs: number): number {
+  const { slots, queueSlots } = capacityInTime(times, capacity, nowMs)
   const left = latestStart(times, capacity.speedPermille) - nowMs
   if (slots + queueSlots === 0) return 0
   if (left === Infinity) return Infinity

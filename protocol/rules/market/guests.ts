@@ -41,7 +41,7 @@ export function guestStartBy(
 }
 
 /** [GUEST-1] Returns why a task with this walltime cannot start now, or undefined if it can. */
-export function whyNoGuest(
+export function guestBlocker(
   rules: GuestRules,
   walltimeSeconds: number,
   nowMs: number,

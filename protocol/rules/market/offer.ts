@@ -33,14 +33,14 @@ import {
   largestMax,
   largestShape,
   licenseShape,
-  type Holdings,
+  type SiteResources,
 } from '../jobs/needs.ts'
 import type { Attributes } from '../jobs/requirements.ts'
 import type { Rates } from '../ledger/tariff.ts'
 import {
   listOfOffer,
   loadFactorOf,
-  otherwiseName,
+  defaultRowName,
   priceListShape,
   ratesFor,
   rowFor,
@@ -121,7 +121,7 @@ export const offerShape = openRecord({
 export type ClusterOffer = Shaped<typeof offerShape>
 
 /** Extracts the resources that needs.ts checks from an offer. */
-export function offerHoldings(offer: ClusterOffer): Holdings {
+export function offerResources(offer: ClusterOffer): SiteResources {
   return {
     coresTotal: offer.cores_total,
     coresPerTaskMax: offer.cores_per_task_max,
@@ -135,7 +135,7 @@ export function offerHoldings(offer: ClusterOffer): Holdings {
 }
 
 /** An offer and its note, as stored in the directory. `expiresEpochMs` is by the local clock. */
-export interface KeptOffer {
+export interface StoredOffer {
   readonly offer: ClusterOffer
   readonly note: string
   readonly receivedEpochMs: number
@@ -164,7 +164,7 @@ export interface OfferContext {
   readonly federation: FederationId
   /** Returns the author's statement key, if the author is a member. */
   readonly verifierOf: (site: SiteName) => Verifier | undefined
-  readonly known: (site: SiteName) => KeptOffer | undefined
+  readonly known: (site: SiteName) => StoredOffer | undefined
   readonly nowEpochMs: number
 }
 
@@ -175,7 +175,7 @@ export interface OfferContext {
 export function considerOffer(
   note: string,
   context: OfferContext,
-): Outcome<KeptOffer, OfferRefusal> {
+): Outcome<StoredOffer, OfferRefusal> {
   const sealed = parseSealed(note, { bytesMax: limits.offerBytes })
   if (!sealed.ok) return refuse({ reason: 'malformed', detail: sealed.refusal.detail })
   const offer = readOffer(sealed.value)
@@ -257,7 +257,7 @@ export function pricesOf(offer: ClusterOffer): PriceList {
         offset_minutes: 0,
         rows: [
           {
-            name: otherwiseName,
+            name: defaultRowName,
             task,
             core_hour,
             gib_hour,
@@ -268,7 +268,7 @@ export function pricesOf(offer: ClusterOffer): PriceList {
       }
 }
 
-export interface AskedPrice {
+export interface CurrentPrice {
   readonly row: PriceRow
   readonly rates: Rates
   /** The factor that applies to the rates. */
@@ -276,7 +276,7 @@ export interface AskedPrice {
 }
 
 /** [PRICE-6] Returns a site's current price for such a task, according to its offer. */
-export function askedPrice(offer: ClusterOffer, task: PricedTask, nowMs: number): AskedPrice {
+export function currentPriceOf(offer: ClusterOffer, task: PricedTask, nowMs: number): CurrentPrice {
   const prices = pricesOf(offer)
   const row = rowFor(prices, task, nowMs)
   const max = row.factor_permille_max
@@ -291,13 +291,13 @@ export function askedPrice(offer: ClusterOffer, task: PricedTask, nowMs: number)
  * Returns the current prices as attributes for expressions, in microcredits. `ownPermille` is the
  * share that a site charges its own users [ALLOW-4].
  */
-export function askedAttributes(
+export function priceAttributes(
   offer: ClusterOffer,
   task: PricedTask,
   nowMs: number,
   ownPermille = 0,
 ): Attributes {
-  const { row, factorPermille } = askedPrice(offer, task, nowMs)
+  const { row, factorPermille } = currentPriceOf(offer, task, nowMs)
   const factor = BigInt(offer.site === task.home ? ownPermille : factorPermille)
   const scaled = (rate: Microcredits): number => Number(mulDivDown(rate, factor, 1_000n))
   return {

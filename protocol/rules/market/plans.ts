@@ -6,7 +6,7 @@
 
 import { compareBytes, type SiteName } from '../../base/ids.ts'
 import { microcredits, type Microcredits } from '../../base/units.ts'
-import { sitesAtOnceMax } from '../jobs/constraints.ts'
+import { concurrentSitesMax } from '../jobs/constraints.ts'
 import type { Policy } from '../jobs/job.ts'
 import type { RankedBid } from './award.ts'
 
@@ -44,7 +44,7 @@ export interface Plan {
   readonly rank: bigint
 }
 
-export const planSitesMax = sitesAtOnceMax
+export const planSitesMax = concurrentSitesMax
 
 /** The capacity and price of one site for the job. */
 interface Worker {
@@ -90,18 +90,18 @@ export function plansFor(bids: readonly PlanBid[], constraint: PlanConstraint): 
 }
 
 /** [QUOTE-3] Checks whether `other` is no worse in cost, time and site count, and better in one. */
-export function isBeaten(plan: Plan, other: Plan): boolean {
+export function isDominated(plan: Plan, other: Plan): boolean {
   const [more, later, wider] = differences(plan, other)
   return more >= 0 && later >= 0 && wider >= 0 && more + later + wider > 0
 }
 
 /** [QUOTE-3] Returns the plans that are not dominated, keeping the first of equivalent ones. */
-export function unbeaten(plans: readonly Plan[]): Plan[] {
+export function undominated(plans: readonly Plan[]): Plan[] {
   return plans.filter(
     (plan, at) =>
       !plans.some(
         (other, otherIndex) =>
-          isBeaten(plan, other) ||
+          isDominated(plan, other) ||
           (otherIndex < at && !differences(plan, other).some((one) => one !== 0)),
       ),
   )
@@ -117,7 +117,7 @@ export function plansToShow(
   all: readonly Plan[],
   best: Plan | undefined,
 ): { readonly plans: readonly Plan[]; readonly shown: number; readonly best: number } {
-  const front = unbeaten(all)
+  const front = undominated(all)
   const soonest = front.toSorted((a, b) => a.doneSeconds - b.doneSeconds)[0]
   const first = [best, front[0], soonest, ...front].filter((plan) => plan !== undefined)
   const chosen = new Set([...new Set(first)].slice(0, shownMax))
@@ -171,7 +171,7 @@ export interface PlannedSite {
  * [QUOTE-6] Returns how many more tasks a site may get without exceeding the plan's cost. A site
  * may take over tasks from more expensive sites, but not from cheaper ones.
  */
-export function roomInPlan(
+export function capacityInPlan(
   sites: readonly PlannedSite[],
   { taskCap: cap }: Pick<PlannedSite, 'taskCap'>,
 ): number {

@@ -12,7 +12,7 @@ import type { Rates } from '../ledger/tariff.ts'
 import { coresAndGpus, type PricedTask, type PriceRow } from './prices.ts'
 
 export type Category = keyof Ceilings
-export type Asked = { readonly [category in Category]-?: Microcredits }
+export type BidPrices = { readonly [category in Category]-?: Microcredits }
 
 const unitTexts: Readonly<Record<Category, string>> = {
   task: 'per task',
@@ -25,12 +25,12 @@ const unitTexts: Readonly<Record<Category, string>> = {
  * [AWARD-7] Returns a bid's prices: rate times factor. The GPU-hour price is derived from the
  * excess of the bid's core-hour rate over that of the same price list row without GPUs.
  */
-export function askedBy(
+export function bidPricesOf(
   rates: Rates,
   factorPermille: number,
   row: PriceRow | undefined,
   task: Pick<PricedTask, 'cores' | 'gpus'>,
-): Asked {
+): BidPrices {
   const { core_hour, gpu_hour } = row
     ? coresAndGpus(rates.core_hour, row, task)
     : { core_hour: rates.core_hour, gpu_hour: zeroMicrocredits }
@@ -45,7 +45,7 @@ export function askedBy(
 }
 
 /** [AWARD-7] Describes the first price above its limit, as in `charges 2.40 per core-hour`. */
-export function tooExpensive(atMost: Ceilings, prices: Asked): string | undefined {
+export function tooExpensive(atMost: Ceilings, prices: BidPrices): string | undefined {
   const above = (Object.keys(unitTexts) as Category[]).find(
     (category) => prices[category] > (atMost[category] ?? prices[category]),
   )

@@ -25,7 +25,7 @@ import {
   type Span,
   type Zone,
 } from '../jobs/hours.ts'
-import type { Asking } from '../jobs/needs.ts'
+import type { ResourceRequest } from '../jobs/needs.ts'
 import type { Rates } from '../ledger/tariff.ts'
 import { guestMarginMs } from './guests.ts'
 
@@ -40,7 +40,7 @@ export const priceLimits = {
 
 export const priceNamePattern = /^[a-z][a-z0-9-]{0,31}$/
 /** Name of the last row of every list, which has the prices of `[tariff]`. */
-export const otherwiseName = 'default'
+export const defaultRowName = 'default'
 
 const size = (): ReturnType<typeof integer> => integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
 
@@ -110,7 +110,7 @@ export interface PricedTask {
 }
 
 /** Extracts the inputs of a price lookup from a job. */
-export function pricedTask(home: SiteName, job: Asking & { readonly walltime_seconds: number }) {
+export function pricedTask(home: SiteName, job: ResourceRequest & { readonly walltime_seconds: number }) {
   const { cores, memory_mib: memoryMib, walltime_seconds: walltimeSeconds, gpus = 0 } = job
   return { home, cores, memoryMib, walltimeSeconds, gpus } satisfies PricedTask
 }
@@ -143,7 +143,7 @@ export function rowFor<Row extends PriceRow>(
   const last = list.rows.length - 1
   return list.rows.find(
     (row, at) =>
-      at === last || (fits(row, task) && applies(timesOf(row, task), nowMs, zoneOf(list))),
+      at === last || (rowMatches(row, task) && applies(timesOf(row, task), nowMs, zoneOf(list))),
   )!
 }
 
@@ -156,7 +156,7 @@ export function rowsAtAnyTime(list: PriceList, task: PricedTask): readonly Price
   const matching = list.rows.filter(
     (row, at) =>
       at === list.rows.length - 1 ||
-      (fits(row, task) && (!row.whole_walltime || isEverInHours(timesOf(row, task)))),
+      (rowMatches(row, task) && (!row.whole_walltime || isEverInHours(timesOf(row, task)))),
   )
   const always = matching.findIndex(({ hours }) => hours === undefined)
   return always < 0 ? matching : matching.slice(0, always + 1)
@@ -169,7 +169,7 @@ export function isRowOpen(list: PriceList, name: string, nowMs: number): boolean
 }
 
 /** Checks whether the row matches the home and task size, ignoring its hours. */
-export function fits(row: PriceRow, task: PricedTask): boolean {
+export function rowMatches(row: PriceRow, task: PricedTask): boolean {
   const { homes, gpus } = row
   if (homes && !(homes as readonly string[]).includes(task.home)) return false
   if (gpus !== undefined && gpus !== Math.min(1, task.gpus)) return false
@@ -248,7 +248,7 @@ export function coresAndGpus(
 export function priceEnds(list: PriceList, task: PricedTask, nowMs: number): number | undefined {
   const zone = zoneOf(list)
   const matching = list.rows
-    .filter((row, at) => at === list.rows.length - 1 || fits(row, task))
+    .filter((row, at) => at === list.rows.length - 1 || rowMatches(row, task))
     .map((row) => ({ row, ...timesOf(row, task) }))
   const last = matching.pop()!.row
   const rowAt = (at: number): PriceRow =>

@@ -8,15 +8,15 @@ import { mailOptions, takeMail, takeMailUser } from '../options/mail-events.ts'
 import { readPath, readPriority, readVariables, signalBefore } from '../options/quantities.ts'
 import {
   entry,
-  faultOf,
-  honour,
+  addError,
+  applyOption,
   ignore,
-  local,
+  rejectLocal,
   note,
   noteQueues,
-  take,
+  applyValue,
   unsupported,
-  type Ask,
+  type ParsedOption,
   type Reading,
 } from '../options/reading.ts'
 
@@ -48,52 +48,52 @@ const unsupportedOptions: Readonly<Record<string, string>> = {
   pty: 'batch jobs are not interactive',
 }
 
-export function treatGridEngineOption(reading: Reading, option: Ask): void {
+export function treatGridEngineOption(reading: Reading, option: ParsedOption): void {
   const { name, value } = option
   switch (name) {
     case 'a':
-      return take(reading, option, readGridEngineBegin(value))
+      return applyValue(reading, option, readGridEngineBegin(value))
     case 'dl':
       return takeStartBy(reading, option)
     case 'ar':
     case 'masterq':
-      return local(reading, option)
+      return rejectLocal(reading, option)
     case 'cwd':
-      return honour(reading, option, { workDirectory: '.' })
+      return applyOption(reading, option, { workDirectory: '.' })
     case 'wd':
-      return take(
+      return applyValue(
         reading,
         option,
         readPath(value, (workDirectory) => ({ workDirectory })),
       )
     case 'e':
-      return take(
+      return applyValue(
         reading,
         option,
         readPath(pathOf(value), (stderrPath) => ({ stderrPath, appendStderr: true })),
       )
     case 'o':
-      return take(
+      return applyValue(
         reading,
         option,
         readPath(pathOf(value), (stdoutPath) => ({ stdoutPath, appendStdout: true })),
       )
     case 'h':
-      return honour(reading, option, { hold: true })
+      return applyOption(reading, option, { hold: true })
     case 'hold_jid':
-      return take(reading, option, readHoldJid(value, false))
+      return applyValue(reading, option, readHoldJid(value, false))
     case 'hold_jid_ad':
       return takeByTask(reading, option)
     case 'i':
       return value === '/dev/null'
-        ? honour(reading, option, {})
+        ? applyOption(reading, option, {})
         : unsupported(
             reading,
             option,
             'standard input is empty; stage the file with #GRID --in and redirect it in the script',
           )
     case 'j':
-      return yesNo(reading, option, (joinStreams) => honour(reading, option, { joinStreams }))
+      return yesNo(reading, option, (joinStreams) => applyOption(reading, option, { joinStreams }))
     case 'm':
       return takeMail(
         reading,
@@ -110,21 +110,21 @@ export function treatGridEngineOption(reading: Reading, option: Ask): void {
     case 'N':
       return takeName(reading, option)
     case 'notify':
-      return honour(reading, option, signalBefore('USR2', 60))
+      return applyOption(reading, option, signalBefore('USR2', 60))
     case 'p':
       return takePriority(reading, option)
     case 'P':
-      return take(reading, option, readProject(value))
+      return applyValue(reading, option, readProject(value))
     case 'q':
       return takeQueue(reading, option)
     case 'r':
-      return yesNo(reading, option, (rerun) => honour(reading, option, { rerun }))
+      return yesNo(reading, option, (rerun) => applyOption(reading, option, { rerun }))
     case 'S':
       return takeShell(reading, option)
     case 'v':
-      return take(reading, option, readVariables(value))
+      return applyValue(reading, option, readVariables(value))
     case 'V':
-      return honour(reading, option, { wholeEnvironment: true })
+      return applyOption(reading, option, { wholeEnvironment: true })
   }
   if (takeSwitch(reading, option)) return
   const why = entry(ignoredOptions, name)
@@ -136,12 +136,12 @@ export function treatGridEngineOption(reading: Reading, option: Ask): void {
  * Handles `-dl`. Grid Engine raises the job's urgency until that time, but does not cancel a job
  * that starts later.
  */
-function takeStartBy(reading: Reading, option: Ask): void {
+function takeStartBy(reading: Reading, option: ParsedOption): void {
   const read = readAs('startBy', readGridEngineBegin(option.value))
-  take(reading, option, read.ok ? ok({ ...read.value, late: 'finish' }) : read)
+  applyValue(reading, option, read.ok ? ok({ ...read.value, late: 'finish' }) : read)
 }
 
-function takeSwitch(reading: Reading, option: Ask): boolean {
+function takeSwitch(reading: Reading, option: ParsedOption): boolean {
   const set = (switches: Partial<Reading['switches']>): boolean => {
     reading.switches = { ...reading.switches, ...switches }
     return true
@@ -171,10 +171,10 @@ function takeSwitch(reading: Reading, option: Ask): boolean {
   return false
 }
 
-function yesNo(reading: Reading, option: Ask, apply: (yes: boolean) => void): void {
+function yesNo(reading: Reading, option: ParsedOption, apply: (yes: boolean) => void): void {
   if (/^(y|yes)$/i.test(option.value)) apply(true)
   else if (/^(n|no)$/i.test(option.value)) apply(false)
-  else faultOf(reading, option, 'bad_value', `expected y or n, got '${option.value}'`)
+  else addError(reading, option, 'bad_value', `expected y or n, got '${option.value}'`)
 }
 
 /** Returns the first path of a comma-separated list of `[host]:path` values. */
@@ -182,46 +182,46 @@ function pathOf(text: string): string {
   return text.split(',')[0]!.replace(/^[A-Za-z0-9_.-]*:/, '')
 }
 
-function takeByTask(reading: Reading, option: Ask): void {
+function takeByTask(reading: Reading, option: ParsedOption): void {
   const read = readHoldJid(option.value, true)
-  take(reading, option, read)
+  applyValue(reading, option, read)
   if (read.ok) {
     const why = 'a task starts only if the corresponding task of the other job succeeded'
     note(reading, option.line, why)
   }
 }
 
-function takeName(reading: Reading, option: Ask): void {
+function takeName(reading: Reading, option: ParsedOption): void {
   if (/^[0-9]|[\s/\\@:*?]/.test(option.value) || option.value === '') {
     const form = 'a name that does not start with a digit and contains no spaces or / \\ @ : * ?'
-    return take(reading, option, badValue(form, option.value, 'name'))
+    return applyValue(reading, option, badValue(form, option.value, 'name'))
   }
-  take(reading, option, readJobOption('name', option.value))
+  applyValue(reading, option, readJobOption('name', option.value))
 }
 
 /** Parses a priority from -1023 to 1024. The upper end exceeds the maximum job priority by one. */
-function takePriority(reading: Reading, option: Ask): void {
+function takePriority(reading: Reading, option: ParsedOption): void {
   if (/^-0*1024$/.test(option.value)) {
-    return take(reading, option, badValue('a priority from -1023 to 1024', option.value))
+    return applyValue(reading, option, badValue('a priority from -1023 to 1024', option.value))
   }
   if (/^\+?0*1024$/.test(option.value))
     note(reading, option.line, 'priority 1024 is treated as 1023')
-  take(reading, option, readPriority(option.value))
+  applyValue(reading, option, readPriority(option.value))
 }
 
 /** Uses the first queue in the list, since any of them is acceptable. */
-function takeQueue(reading: Reading, option: Ask): void {
+function takeQueue(reading: Reading, option: ParsedOption): void {
   const [first = ''] = option.value.split(',')
-  if (/^\*(@\*)?$/.test(first)) return honour(reading, option, {})
-  if (/[@*?[|&!]/.test(first)) return local(reading, option, first)
+  if (/^\*(@\*)?$/.test(first)) return applyOption(reading, option, {})
+  if (/[@*?[|&!]/.test(first)) return rejectLocal(reading, option, first)
   noteQueues(reading, option)
-  take(reading, option, readQueue(first))
+  applyValue(reading, option, readQueue(first))
 }
 
-function takeShell(reading: Reading, option: Ask): void {
+function takeShell(reading: Reading, option: ParsedOption): void {
   const shell = option.value.split(',').find((part) => !/^[^/]*:/.test(part)) ?? option.value
-  if (/^\/\S*$/.test(shell)) honour(reading, option, { shell })
+  if (/^\/\S*$/.test(shell)) applyOption(reading, option, { shell })
   else if (/^[A-Za-z0-9._-]+$/.test(shell))
-    honour(reading, option, { shell: `/usr/bin/env ${shell}` })
-  else faultOf(reading, option, 'bad_value', `expected an absolute path, got '${option.value}'`)
+    applyOption(reading, option, { shell: `/usr/bin/env ${shell}` })
+  else addError(reading, option, 'bad_value', `expected an absolute path, got '${option.value}'`)
 }

@@ -8,22 +8,22 @@ import {
   countIn,
   gridEngineMib,
   readGridEngineTime,
-  readRun,
+  readTaskRange,
   signalBefore,
 } from '../options/quantities.ts'
 import {
-  alone,
-  cameFrom,
+  exclusiveNode,
+  recordSource,
   entry,
-  faultOf,
-  honour,
+  addError,
+  applyOption,
   ignore,
   lastWins,
-  local,
+  rejectLocal,
   note,
-  take,
+  applyValue,
   unsupported,
-  type Ask,
+  type ParsedOption,
   type Reading,
 } from '../options/reading.ts'
 
@@ -109,7 +109,7 @@ const hostNames = new Set([
   'seq_no',
 ])
 
-export function resolveGridEngine(reading: Reading, given: readonly Ask[]): void {
+export function resolveGridEngine(reading: Reading, given: readonly ParsedOption[]): void {
   const slots = takeSlots(
     reading,
     given.findLast(({ name }) => name === 'pe'),
@@ -124,7 +124,7 @@ export function resolveGridEngine(reading: Reading, given: readonly Ask[]): void
     .filter(({ name }) => name === 'l')
     .flatMap((option) => splitOne(reading, option))
   const licenses: { name: string; count: number }[] = []
-  const memory: { option: Ask; mib: number }[] = []
+  const memory: { option: ParsedOption; mib: number }[] = []
   const effective = lastWins(reading, resources)
   takeTimes(reading, effective)
   for (const option of effective) {
@@ -135,7 +135,7 @@ export function resolveGridEngine(reading: Reading, given: readonly Ask[]): void
   takeMemory(reading, memory, slots)
   if (licenses.length > 16) {
     const about = resources.at(-1)!
-    faultOf(reading, about, 'bad_value', 'at most 16 license types are allowed')
+    addError(reading, about, 'bad_value', 'at most 16 license types are allowed')
   } else if (licenses.length > 0) reading.options.push({ licences: licenses })
 }
 
@@ -143,21 +143,21 @@ export function resolveGridEngine(reading: Reading, given: readonly Ask[]): void
  * Applies `h_rt` and `s_rt`. At the soft limit the script receives SIGUSR1, which terminates it
  * unless it handles the signal.
  */
-function takeTimes(reading: Reading, given: readonly Ask[]): void {
+function takeTimes(reading: Reading, given: readonly ParsedOption[]): void {
   const [hard, soft] = ['h_rt', 's_rt'].map((name) => given.find((option) => option.name === name))
   const [end, warning] = [hard, soft].map((option) => option && readGridEngineTime(option.value))
-  if (hard && end) take(reading, hard, end)
+  if (hard && end) applyValue(reading, hard, end)
   if (!soft || !warning) return
-  if (!hard || !warning.ok) return take(reading, soft, warning)
+  if (!hard || !warning.ok) return applyValue(reading, soft, warning)
   const left = end?.ok ? end.value.walltimeSeconds! - warning.value.walltimeSeconds! : 0
-  if (left > 0 && left < 100_000) honour(reading, soft, signalBefore('USR1', left))
+  if (left > 0 && left < 100_000) applyOption(reading, soft, signalBefore('USR1', left))
   else ignore(reading, soft, `the walltime is set by ${hard.written}`)
 }
 
 /** Applies the largest of the resources that limit memory. */
 function takeMemory(
   reading: Reading,
-  memory: readonly { option: Ask; mib: number }[],
+  memory: readonly { option: ParsedOption; mib: number }[],
   slots: number,
 ): void {
   if (memory.length === 0) return
@@ -166,15 +166,15 @@ function takeMemory(
     if (option !== largest.option)
       ignore(reading, option, `the memory is set by ${largest.option.written}`)
   }
-  honour(reading, largest.option, { memoryMib: largest.mib * slots })
+  applyOption(reading, largest.option, { memoryMib: largest.mib * slots })
 }
 
-function splitOne(reading: Reading, option: Ask): Ask[] {
+function splitOne(reading: Reading, option: ParsedOption): ParsedOption[] {
   return option.value.split(',').flatMap((part) => {
     const match = /^([A-Za-z_][A-Za-z0-9_.-]*)\s*(?:(=)(?!=)\s*([^]*))?$/.exec(part.trim())
     const written = `${option.written} ${match?.[1] ?? part.slice(0, 60)}`
     if (!match) {
-      faultOf(reading, option, 'bad_value', `expected name=value such as h_rt=1:0:0, got '${part}'`)
+      addError(reading, option, 'bad_value', `expected name=value such as h_rt=1:0:0, got '${part}'`)
       return []
     }
     // A resource without a value is a boolean set to true.
@@ -184,32 +184,32 @@ function splitOne(reading: Reading, option: Ask): Ask[] {
 
 interface Within {
   readonly slots: number
-  readonly memory: { option: Ask; mib: number }[]
+  readonly memory: { option: ParsedOption; mib: number }[]
 }
 
 /** Applies one resource. An unknown resource with an integer value is returned as a license. */
 function takeResource(
   reading: Reading,
-  option: Ask,
+  option: ParsedOption,
   { slots, memory }: Within,
 ): { name: string; count: number } | undefined {
   const { name, value } = option
   if (memoryNames.has(name)) {
     const mib = gridEngineMib(value)
     if (mib.ok) memory.push({ option, mib: mib.value })
-    else faultOf(reading, option, 'bad_value', mib.refusal.detail)
+    else addError(reading, option, 'bad_value', mib.refusal.detail)
     return undefined
   }
   if (gpuNames.test(name)) {
     const gpus = /^true$/i.test(value) ? 1 : integerIn(value, { min: 0, max: 1_024 })
     if (gpus === undefined)
-      faultOf(reading, option, 'bad_value', `expected a number, got '${value}'`)
-    else honour(reading, option, gpus === 0 ? {} : { gpus: gpus * slots })
+      addError(reading, option, 'bad_value', `expected a number, got '${value}'`)
+    else applyOption(reading, option, gpus === 0 ? {} : { gpus: gpus * slots })
     return undefined
   }
   if (/^gpu_?type$/.test(name)) {
-    if (/[*?|&!()[\]]/.test(value)) local(reading, option)
-    else honour(reading, option, { gpuModel: value })
+    if (/[*?|&!()[\]]/.test(value)) rejectLocal(reading, option)
+    else applyOption(reading, option, { gpuModel: value })
     return undefined
   }
   const why = entry(ignoredResources, name)
@@ -218,7 +218,7 @@ function takeResource(
     return undefined
   }
   if (/^excl(usive)?$/.test(name)) {
-    const whole = /^(true|1)$/i.test(value) && alone(reading, option, { cores: slots > 1 })
+    const whole = /^(true|1)$/i.test(value) && exclusiveNode(reading, option, { cores: slots > 1 })
     // An explicit memory request is applied later, and overrides this.
     if (whole) reading.options.push({ cores: whole.cores, memoryMib: whole.memoryMib })
     return undefined
@@ -230,25 +230,25 @@ function takeResource(
   }
   const count = countIn(value, coresMax)
   if (hostNames.has(name) || count === undefined) {
-    local(reading, option)
+    rejectLocal(reading, option)
     return undefined
   }
-  honour(reading, option, {})
-  cameFrom(reading, 'licences', option)
+  applyOption(reading, option, {})
+  recordSource(reading, 'licences', option)
   return { name, count: Math.min(coresMax, count * slots) }
 }
 
 /** Parses `smp 4`, `orte* 4-8`, `mpi -8` or `mpi 4-`, and uses the minimum number of slots. */
-function takeSlots(reading: Reading, option: Ask | undefined): number {
+function takeSlots(reading: Reading, option: ParsedOption | undefined): number {
   if (!option) return 1
   const [environment = '', range = ''] = option.value.split(' ')
   const least = leastOf(range)
   if (least === undefined) {
     const form = 'a number of slots such as 4 or 4-8'
-    faultOf(reading, option, 'bad_value', `expected ${form}, got '${range}'`)
+    addError(reading, option, 'bad_value', `expected ${form}, got '${range}'`)
     return 1
   }
-  honour(reading, option, { cores: least })
+  applyOption(reading, option, { cores: least })
   if (least > 1 && !/smp|shm|openmp|omp|thread|serial|multicore/i.test(environment)) {
     const why = `the allocation rule of ${environment} is unknown; all slots are placed on one node`
     note(reading, option.line, why)
@@ -272,19 +272,19 @@ function leastOf(range: string): number | undefined {
   return least
 }
 
-function takeTasks(reading: Reading, given: readonly Ask[]): void {
+function takeTasks(reading: Reading, given: readonly ParsedOption[]): void {
   const option = given.findLast(({ name }) => name === 't')
   const limitOption = given.findLast(({ name }) => name === 'tc')
   const atOnce = limitOption ? integerIn(limitOption.value, { min: 0, max: 100_000 }) : 0
   if (atOnce === undefined) {
-    faultOf(reading, limitOption!, 'bad_value', `expected a number, got '${limitOption!.value}'`)
+    addError(reading, limitOption!, 'bad_value', `expected a number, got '${limitOption!.value}'`)
   } else if (option && !/^0(-|$)/.test(option.value)) {
-    take(reading, option, readTasks(option.value, atOnce))
-    if (limitOption) take(reading, limitOption, ok({}))
+    applyValue(reading, option, readTasks(option.value, atOnce))
+    if (limitOption) applyValue(reading, limitOption, ok({}))
   } else if (limitOption && !option) {
-    faultOf(reading, limitOption, 'bad_value', 'requires -t')
+    addError(reading, limitOption, 'bad_value', 'requires -t')
   } else if (option) {
-    faultOf(
+    addError(
       reading,
       option,
       'bad_value',
@@ -297,9 +297,9 @@ function takeTasks(reading: Reading, given: readonly Ask[]): void {
  * Parses one task range. Like qsub, reverses 10-1, and accepts a list that forms a range, such as
  * 1,3,5.
  */
-function readTasks(text: string, atOnce: number): ReturnType<typeof readRun> {
+function readTasks(text: string, atOnce: number): ReturnType<typeof readTaskRange> {
   const list = text.replace(/,$/, '').split(',').map(ascending).join(',')
-  if (!list.includes(',')) return readRun(list, atOnce)
+  if (!list.includes(',')) return readTaskRange(list, atOnce)
   const read = readArray(list)
   if (!read.ok) return read
   const { tasks } = read.value.array!

@@ -4,14 +4,14 @@
 // occurrence of an option or resource wins.
 
 import {
-  faultOf,
+  addError,
   ignore,
   lastWins,
   newReading,
   otherDash,
   unknownOption,
   writtenAs,
-  type Ask,
+  type ParsedOption,
   type DialectInput,
   type Reading,
 } from '../options/reading.ts'
@@ -20,7 +20,7 @@ import { treatGridEngineOption } from './options.ts'
 import { resolveGridEngine } from './resources.ts'
 
 /** The number of arguments of each option. */
-export const gridEngineWords: Readonly<Record<string, number>> = Object.fromEntries([
+export const gridEngineArgCounts: Readonly<Record<string, number>> = Object.fromEntries([
   ...(
     '@ a A ac ar b binding c ckpt C dc display dl e h hold_jid hold_jid_ad i j js jsv jc l m ' +
     'masterq M N now o p P q r R sc shell S sync t tc u v w wd pty'
@@ -43,7 +43,7 @@ export function readGridEngine(input: DialectInput): Reading {
   const { hard, soft } = bySoftness(all)
   for (const option of soft) ignore(reading, option, 'soft requests are only preferences')
   const isList = (name: string): boolean => /^(l|v|hold_jid|hold_jid_ad|ac|m|M)$/.test(name)
-  const rest: Ask[] = []
+  const rest: ParsedOption[] = []
   for (const option of lastWins(reading, hard, isList)) {
     if (/^(l|pe|t|tc|binding)$/.test(option.name)) rest.push(option)
     else treatGridEngineOption(reading, option)
@@ -52,7 +52,7 @@ export function readGridEngine(input: DialectInput): Reading {
   return reading
 }
 
-function scriptOptions(reading: Reading, script: string, prefix: string): Ask[] {
+function scriptOptions(reading: Reading, script: string, prefix: string): ParsedOption[] {
   if (prefix === '') return []
   return script.split('\n').flatMap((text, index) => {
     if (!text.startsWith(prefix)) return []
@@ -62,7 +62,7 @@ function scriptOptions(reading: Reading, script: string, prefix: string): Ask[] 
   })
 }
 
-function commandOptions(reading: Reading, args: readonly string[]): Ask[] {
+function commandOptions(reading: Reading, args: readonly string[]): ParsedOption[] {
   const { given, rest } = readWords(reading, args, { line: 0, prefix: '' })
   reading.operands = rest
   return given
@@ -72,8 +72,8 @@ function readWords(
   reading: Reading,
   found: readonly string[],
   { line, prefix }: { line: number; prefix: string },
-): { given: Ask[]; rest: readonly string[] } {
-  const given: Ask[] = []
+): { given: ParsedOption[]; rest: readonly string[] } {
+  const given: ParsedOption[] = []
   for (let at = 0; at < found.length; at++) {
     const word = found[at]!
     if (line === 0 && (word === '--' || !word.startsWith('-') || word === '-')) {
@@ -85,14 +85,14 @@ function readWords(
     }
     if (!word.startsWith('-') || word === '-' || word === '--') {
       const detail = `'${word.slice(0, 60)}' is not part of any option; qsub rejects this line`
-      faultOf(reading, { line, written: prefix }, 'stray_word', detail)
+      addError(reading, { line, written: prefix }, 'stray_word', detail)
       return { given, rest: [] }
     }
     const name = word.slice(1)
     const written = writtenAs(prefix, line, word)
-    const count = Object.hasOwn(gridEngineWords, name) ? gridEngineWords[name] : undefined
+    const count = Object.hasOwn(gridEngineArgCounts, name) ? gridEngineArgCounts[name] : undefined
     if (count === undefined) {
-      const known = Object.keys(gridEngineWords).map((one) => `-${one}`)
+      const known = Object.keys(gridEngineArgCounts).map((one) => `-${one}`)
       unknownOption(reading, { line, written }, word, known)
       // Skip the following words, which may be its value.
       while (at + 1 < found.length && !found[at + 1]!.startsWith('-')) at++
@@ -102,7 +102,7 @@ function readWords(
     if (name === 'h') given.push({ name, value: 'u', line, written })
     else if (name === 'binding') at += takeBinding(given, found.slice(at + 1), { line, written })
     else if (values.length < count) {
-      faultOf(reading, { line, written }, 'missing_value', 'missing value')
+      addError(reading, { line, written }, 'missing_value', 'missing value')
       return { given, rest: [] }
     } else {
       given.push({ name, value: values.join(' '), line, written })
@@ -118,14 +118,14 @@ interface At {
 }
 
 /** Parses `-binding [env|pe|set] strategy`. Returns the number of words consumed. */
-function takeBinding(given: Ask[], next: readonly string[], { line, written }: At): number {
+function takeBinding(given: ParsedOption[], next: readonly string[], { line, written }: At): number {
   const many = /^(env|pe|set)$/.test(next[0] ?? '') ? 2 : 1
   given.push({ name: 'binding', value: next.slice(0, many).join(' '), line, written })
   return many
 }
 
 /** Drops the options that precede the last -clear. */
-function cleared(reading: Reading, given: readonly Ask[]): Ask[] {
+function cleared(reading: Reading, given: readonly ParsedOption[]): ParsedOption[] {
   const last = given.findLastIndex(({ name }) => name === 'clear')
   for (const option of given.slice(0, Math.max(0, last)))
     ignore(reading, option, 'it is reset by -clear')
@@ -133,8 +133,8 @@ function cleared(reading: Reading, given: readonly Ask[]): Ask[] {
 }
 
 /** Separates hard and soft requests. -soft and -hard apply to all following -l and -q options. */
-function bySoftness(given: readonly Ask[]): { hard: Ask[]; soft: Ask[] } {
-  const [hard, soft]: [Ask[], Ask[]] = [[], []]
+function bySoftness(given: readonly ParsedOption[]): { hard: ParsedOption[]; soft: ParsedOption[] } {
+  const [hard, soft]: [ParsedOption[], ParsedOption[]] = [[], []]
   let isSoft = false
   for (const option of given) {
     if (option.name === 'soft') isSoft = true

@@ -10,27 +10,27 @@ import {
   readJobOption,
   readProject,
 } from '../options/job-options.ts'
-import { notTold, takeMailUser } from '../options/mail-events.ts'
+import { unsupportedMailEvent, takeMailUser } from '../options/mail-events.ts'
 import { readFirstQueue, readLsfTime, readPath, readVariables } from '../options/quantities.ts'
 import {
-  cameFrom,
+  recordSource,
   entry,
-  faultOf,
-  honour,
+  addError,
+  applyOption,
   ignore,
-  local,
+  rejectLocal,
   note,
   noteQueues,
-  take,
+  applyValue,
   unsupported,
-  type Ask,
+  type ParsedOption,
   type Reading,
 } from '../options/reading.ts'
 
 const hostLimit = 'the host sets resource limits'
 const placement = 'the host selects the nodes and CPUs'
 const ignoredOptions: Readonly<Record<string, string>> = {
-  notify: notTold,
+  notify: unsupportedMailEvent,
   C: hostLimit,
   c: 'the job is limited by its walltime',
   D: hostLimit,
@@ -97,29 +97,29 @@ const unsupportedOptions: Readonly<Record<string, string>> = {
   s: `${notSupported}; a task receives SIGTERM at its time limit, and SIGKILL after a grace period`,
 }
 
-export function treatLsfOption(reading: Reading, option: Ask): void {
+export function treatLsfOption(reading: Reading, option: ParsedOption): void {
   const { name, value } = option
   switch (name) {
     case 'a':
       return takeStarter(reading, option)
     case 'b':
-      return take(reading, option, readLsfBegin(value))
+      return applyValue(reading, option, readLsfBegin(value))
     case 'cwd':
-      return take(
+      return applyValue(
         reading,
         option,
         readPath(value, (workDirectory) => ({ workDirectory })),
       )
     case 'e':
     case 'eo':
-      return take(
+      return applyValue(
         reading,
         option,
         readPath(value, (stderrPath) => ({ stderrPath, appendStderr: name === 'e' })),
       )
     case 'o':
     case 'oo':
-      return take(
+      return applyValue(
         reading,
         option,
         readPath(value, (stdoutPath) => ({ stdoutPath, appendStdout: name === 'o' })),
@@ -127,15 +127,15 @@ export function treatLsfOption(reading: Reading, option: Ask): void {
     case 'env':
       return takeEnvironment(reading, option)
     case 'H':
-      return honour(reading, option, { hold: true })
+      return applyOption(reading, option, { hold: true })
     case 'J':
       return takeName(reading, option)
     case 'B':
-      return honour(reading, option, { notify: ['start'] })
+      return applyOption(reading, option, { notify: ['start'] })
     case 'N':
-      return honour(reading, option, { notify: ['end'] })
+      return applyOption(reading, option, { notify: ['end'] })
     case 'Ne':
-      return honour(reading, option, { notify: ['fail'] })
+      return applyOption(reading, option, { notify: ['fail'] })
     case 'u':
       return takeMailUser(reading, option)
     case 'K':
@@ -144,14 +144,14 @@ export function treatLsfOption(reading: Reading, option: Ask): void {
     case 'outdir':
       return ignore(reading, option, "choose the output directory when you run 'gridnode fetch'")
     case 'P':
-      return take(reading, option, readProject(value))
+      return applyValue(reading, option, readProject(value))
     case 'q':
       noteQueues(reading, option)
-      return take(reading, option, readFirstQueue(value))
+      return applyValue(reading, option, readFirstQueue(value))
     case 'r':
-      return honour(reading, option, { rerun: true })
+      return applyOption(reading, option, { rerun: true })
     case 'rn':
-      return honour(reading, option, { rerun: false })
+      return applyOption(reading, option, { rerun: false })
     case 'sp':
       return takePriority(reading, option)
     case 't':
@@ -161,67 +161,67 @@ export function treatLsfOption(reading: Reading, option: Ask): void {
         'a task that cannot finish by this time is not started, but a running task is not ' +
           'terminated',
       )
-      return take(reading, option, readAs('deadline', readLsfBegin(value)))
+      return applyValue(reading, option, readAs('deadline', readLsfBegin(value)))
     case 'W':
-      return take(reading, option, readLsfTime(value))
+      return applyValue(reading, option, readLsfTime(value))
     case 'w':
-      return take(reading, option, readLsfDependency(value))
+      return applyValue(reading, option, readLsfDependency(value))
     case 'Zs':
-      return honour(reading, option, {})
+      return applyOption(reading, option, {})
   }
   const why = entry(ignoredOptions, name)
   if (why !== undefined) ignore(reading, option, why)
-  else if (localOptions.test(name)) local(reading, option)
+  else if (localOptions.test(name)) rejectLocal(reading, option)
   else unsupported(reading, option, entry(unsupportedOptions, name) ?? notSupported)
 }
 
 /** Handles `-a`. The script starts MPI itself; other submission filters are cluster-specific. */
-function takeStarter(reading: Reading, option: Ask): void {
+function takeStarter(reading: Reading, option: ParsedOption): void {
   if (/^(\w*mpi\w*|mpich\w*|mvapich\w*|poe)$/i.test(option.value)) {
     ignore(reading, option, 'the script starts its own processes')
   } else {
-    local(reading, option)
+    rejectLocal(reading, option)
   }
 }
 
 /** Parses `name`, `name[1-10:2,20]%5` or `[1-10]`. */
-function takeName(reading: Reading, option: Ask): void {
+function takeName(reading: Reading, option: ParsedOption): void {
   const match = /^([^[\]]*)(?:\[([0-9,:\s-]+)\]\s*(?:%\s*([0-9]+))?)?$/.exec(option.value.trim())
   if (!match) {
-    return take(reading, option, badValue('a name, or name[1-10:2]%5 for an array', option.value))
+    return applyValue(reading, option, badValue('a name, or name[1-10:2]%5 for an array', option.value))
   }
   const [, before = '', list, limit] = match
   const name = before.trim()
-  if (name !== '') take(reading, option, readJobOption('name', name))
+  if (name !== '') applyValue(reading, option, readJobOption('name', name))
   if (list === undefined) return
   const text = `${list.replaceAll(/\s/g, '')}${limit === undefined ? '' : `%${limit}`}`
   if (/^0|,0/.test(text)) {
-    return take(reading, option, badValue('task numbers of at least 1', option.value))
+    return applyValue(reading, option, badValue('task numbers of at least 1', option.value))
   }
   const array = readArray(text)
-  if (!array.ok) return take(reading, option, array)
+  if (!array.ok) return applyValue(reading, option, array)
   reading.options.push(array.value)
-  cameFrom(reading, 'array', option)
+  recordSource(reading, 'array', option)
   if (name === '')
     reading.settings.push({ line: option.line, option: option.written, value: option.value })
 }
 
 /** Parses `all`, `none`, or names with optional values. `~NAME` entries are skipped. */
-function takeEnvironment(reading: Reading, option: Ask): void {
+function takeEnvironment(reading: Reading, option: ParsedOption): void {
   const parts = option.value.split(',').map((part) => part.trim())
   const isWhole = parts.some((part) => part === 'all')
   const named = parts.filter((part) => part !== 'all' && part !== 'none' && !part.startsWith('~'))
   const read = readVariables(named.join(','))
-  if (!read.ok) return take(reading, option, read)
-  take(reading, option, ok({ ...read.value, ...(isWhole && { wholeEnvironment: true }) }))
+  if (!read.ok) return applyValue(reading, option, read)
+  applyValue(reading, option, ok({ ...read.value, ...(isWhole && { wholeEnvironment: true }) }))
 }
 
 /** Higher values run first, and all of them before jobs without a priority. */
-function takePriority(reading: Reading, option: Ask): void {
+function takePriority(reading: Reading, option: ParsedOption): void {
   const value = integerIn(option.value, { min: 1, max: 2 ** 31 })
   if (value === undefined) {
-    faultOf(reading, option, 'bad_value', `expected a positive integer, got '${option.value}'`)
+    addError(reading, option, 'bad_value', `expected a positive integer, got '${option.value}'`)
   } else {
-    honour(reading, option, { priority: Math.min(2_047, 1_024 + value) })
+    applyOption(reading, option, { priority: Math.min(2_047, 1_024 + value) })
   }
 }

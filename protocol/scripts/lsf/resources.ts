@@ -6,19 +6,19 @@
 
 import { divUp } from '../../base/units.ts'
 import { coresMax, integerIn, type ChunkOption, type JobOptions } from '../options/job-options.ts'
-import { filled, layoutFault, layoutOptions, nodesMax } from '../options/node-layout.ts'
+import { fillNodes, layoutError, layoutOptions, nodesMax } from '../options/node-layout.ts'
 import { countIn, lsfMib } from '../options/quantities.ts'
 import {
-  alone,
-  cameFrom,
-  faultOf,
+  exclusiveNode,
+  recordSource,
+  addError,
   ignore,
-  local,
+  rejectLocal,
   note,
-  unlessSaid,
+  addOverridableError,
   unsupported,
   wholeChunk,
-  type Ask,
+  type ParsedOption,
   type Reading,
 } from '../options/reading.ts'
 
@@ -73,7 +73,7 @@ function shareOf({ host, task, job }: Amount, tasks: number, slots: number): num
   return Math.max(host, task * tasks, divUp(job * tasks, slots))
 }
 
-export function resolveLsf(reading: Reading, given: readonly Ask[]): void {
+export function resolveLsf(reading: Reading, given: readonly ParsedOption[]): void {
   const before = reading.faults.length
   const hosts = given.find(({ name }) => name === 'hl')
   if (hosts) ignore(reading, hosts, 'the host enforces the memory limit')
@@ -87,7 +87,7 @@ export function resolveLsf(reading: Reading, given: readonly Ask[]): void {
   )
   const byNodes =
     given.find(({ name }) => name === 'nnodes') ?? given.find(({ name }) => name === 'x')
-  const whole = byNodes && alone(reading, byNodes, { cores: requestedSlots !== undefined })
+  const whole = byNodes && exclusiveNode(reading, byNodes, { cores: requestedSlots !== undefined })
   const slots = whole ? whole.cores * nodes : requestedSlots
   const limit = limitOf(
     reading,
@@ -113,8 +113,8 @@ export function resolveLsf(reading: Reading, given: readonly Ask[]): void {
   const chunks = whole ? requestedChunks.map((chunk) => wholeChunk(whole, chunk)) : requestedChunks
   const [first] = given.filter(({ name }) => /^(n|nnodes|x|R|M|gpu)$/.test(name))
   if (!first) return
-  const error = layoutFault(chunks)
-  if (error !== undefined) faultOf(reading, first, 'bad_value', error)
+  const error = layoutError(chunks)
+  if (error !== undefined) addError(reading, first, 'bad_value', error)
   if (reading.faults.length > before) return
   const hostsOf = chunks.reduce((sum, { nodes: many }) => sum + many, 0)
   const times = { host: hostsOf, task: slots ?? 1, job: 1 }
@@ -133,7 +133,7 @@ interface Concluded {
 
 function conclude(
   reading: Reading,
-  given: readonly Ask[],
+  given: readonly ParsedOption[],
   { chunks, slots, licences }: Concluded,
 ): void {
   const options = layoutOptions(chunks)
@@ -141,9 +141,9 @@ function conclude(
   const shown = slots !== undefined || (cores ?? 1) > 1 ? options : rest
   const merged: JobOptions = { ...shown, ...(licences.length > 0 && { licences }) }
   reading.options.push(merged)
-  const from = (...names: readonly string[]): Ask | undefined =>
+  const from = (...names: readonly string[]): ParsedOption | undefined =>
     names.flatMap((one) => given.find(({ name }) => one === name) ?? [])[0]
-  const sources: readonly (readonly [keyof JobOptions, Ask | undefined])[] = [
+  const sources: readonly (readonly [keyof JobOptions, ParsedOption | undefined])[] = [
     ['chunks', from('n', 'nnodes', 'R')],
     ['cores', from('n', 'nnodes', 'x', 'R')],
     ['memoryMib', memoryOption(given) ?? from('nnodes', 'x')],
@@ -152,7 +152,7 @@ function conclude(
   ]
   for (const [key, option] of sources) {
     if (option && (merged[key] !== undefined || (merged.chunks && key !== 'licences'))) {
-      cameFrom(reading, key, option)
+      recordSource(reading, key, option)
     }
   }
   for (const option of given) {
@@ -180,7 +180,7 @@ function conclude(
   }
 }
 
-function memoryOption(given: readonly Ask[]): Ask | undefined {
+function memoryOption(given: readonly ParsedOption[]): ParsedOption | undefined {
   return (
     given.find(({ name, value }) => name === 'R' && /\bmem\b/.test(value)) ??
     given.find(({ name }) => name === 'M')
@@ -188,36 +188,36 @@ function memoryOption(given: readonly Ask[]): Ask | undefined {
 }
 
 /** Returns the value of -nnodes, which defaults to 1. */
-function nodesOf(reading: Reading, option: Ask | undefined): number {
+function nodesOf(reading: Reading, option: ParsedOption | undefined): number {
   const nodes = option ? countIn(option.value, nodesMax) : 1
   if (nodes === undefined) {
     const form = `a number from 1 to ${nodesMax}`
-    faultOf(reading, option!, 'bad_value', `expected ${form}, got '${option!.value}'`)
+    addError(reading, option!, 'bad_value', `expected ${form}, got '${option!.value}'`)
   }
   return nodes ?? 1
 }
 
 /** Parses `4` or `4,8`, and uses the minimum. */
-function slotsOf(reading: Reading, option: Ask | undefined): number | undefined {
+function slotsOf(reading: Reading, option: ParsedOption | undefined): number | undefined {
   if (!option) return undefined
   const match = /^([0-9]+)(?:,([0-9]*))?$/.exec(option.value.replaceAll(' ', ''))
   const least = match && countIn(match[1]!, coresMax)
   if (least && (!match[2] || Number(match[2]) >= least)) return least
   const form = 'a number of slots such as 4 or 4,8'
-  faultOf(reading, option, 'bad_value', `expected ${form}, got '${option.value}'`)
+  addError(reading, option, 'bad_value', `expected ${form}, got '${option.value}'`)
   return undefined
 }
 
-function limitOf(reading: Reading, option: Ask | undefined): number {
+function limitOf(reading: Reading, option: ParsedOption | undefined): number {
   if (!option) return 0
   const read = lsfMib(option.value.replace(/!$/, ''), 1_024)
   if (read.ok) return read.value
-  faultOf(reading, option, 'bad_value', read.refusal.detail)
+  addError(reading, option, 'bad_value', read.refusal.detail)
   return 0
 }
 
 /** Parses `num=2:mode=exclusive_process:mps=no…` or `num=1/task`. `-` means one GPU per host. */
-function gpusOf(reading: Reading, option: Ask | undefined): Amount {
+function gpusOf(reading: Reading, option: ParsedOption | undefined): Amount {
   if (!option) return none
   let gpus: Amount = { ...none, host: 1 }
   if (option.value === '-') return gpus
@@ -228,14 +228,14 @@ function gpusOf(reading: Reading, option: Ask | undefined): Amount {
       const match = /^([0-9]+)(?:\/(host|task))?$/.exec(value.trim())
       const count = match && countIn(match[1]!, 1_024)
       if (count) gpus = { ...none, [match[2] ?? 'host']: count }
-      else faultOf(reading, option, 'bad_value', `expected num=2 or num=1/task, got '${part}'`)
+      else addError(reading, option, 'bad_value', `expected num=2 or num=1/task, got '${part}'`)
     } else if (name === 'gmodel') {
       reading.options.push({ gpuModel: value.split('-')[0]! })
-      cameFrom(reading, 'gpuModel', option)
+      recordSource(reading, 'gpuModel', option)
     } else if (/^(gmem|glink|gtile|nvlink|mig|block)$/.test(name)) {
-      local(reading, { ...option, written: `${option.written} ${name}` })
+      rejectLocal(reading, { ...option, written: `${option.written} ${name}` })
     } else if (!/^(mode|mps|j_exclusive|aff|gvendor)$/.test(name)) {
-      faultOf(reading, option, 'bad_value', `expected num=2:mode=shared, got '${part}'`)
+      addError(reading, option, 'bad_value', `expected num=2:mode=shared, got '${part}'`)
     }
   }
   return gpus
@@ -250,7 +250,7 @@ interface Others {
 /** Distributes slots over hosts. Without a span, all slots are on one host. */
 function slotChunks(slots: number, demands: Demands, { limit, gpus }: Others): ChunkOption[] {
   const { ptile, oneHost, memory, freeMib, coresPerSlot } = demands
-  const piles = filled(slots, ptile === 0 || oneHost ? slots : ptile)
+  const piles = fillNodes(slots, ptile === 0 || oneHost ? slots : ptile)
   return piles.map(({ nodes, tasks }) => {
     const reserved = Math.max(shareOf(memory, tasks, slots), limit)
     return {
@@ -263,13 +263,13 @@ function slotChunks(slots: number, demands: Demands, { limit, gpus }: Others): C
 }
 
 /** Parses a compound requirement such as `1*{span[hosts=1] rusage[mem=100]} + 8*{…}`. */
-function compoundChunks(reading: Reading, option: Ask, others: Others): ChunkOption[] {
+function compoundChunks(reading: Reading, option: ParsedOption, others: Others): ChunkOption[] {
   const chunks: ChunkOption[] = []
   for (const text of option.value.split('+')) {
     const match = /^\s*(?:([0-9]+)\s*\*)?\s*\{([^{}]*)\}\s*$/.exec(text)
     const slots = match && countIn(match[1] ?? '1', coresMax)
     if (!match || !slots) {
-      faultOf(reading, option, 'bad_value', `expected 1*{…}+8*{…}, got '${text.trim()}'`)
+      addError(reading, option, 'bad_value', `expected 1*{…}+8*{…}, got '${text.trim()}'`)
       return []
     }
     const demands = readSections(reading, option, match[2]!, noDemands)
@@ -281,9 +281,9 @@ function compoundChunks(reading: Reading, option: Ask, others: Others): ChunkOpt
 }
 
 /** Parses the sections of one -R. Text outside any section is treated as `select`. */
-function readSections(reading: Reading, option: Ask, text: string, current: Demands): Demands {
+function readSections(reading: Reading, option: ParsedOption, text: string, current: Demands): Demands {
   if (text.length > requirementsMax) {
-    faultOf(reading, option, 'bad_value', `at most ${requirementsMax} characters are allowed`)
+    addError(reading, option, 'bad_value', `at most ${requirementsMax} characters are allowed`)
     return current
   }
   let demands = current
@@ -311,28 +311,28 @@ function readSections(reading: Reading, option: Ask, text: string, current: Dema
         ignore(reading, own, 'the host site selects the nodes')
         break
       default:
-        faultOf(reading, own, 'bad_value', `expected select[], rusage[] or span[], got '${name}[]'`)
+        addError(reading, own, 'bad_value', `expected select[], rusage[] or span[], got '${name}[]'`)
     }
   }
   return demands
 }
 
 /** Extracts the free memory condition, and ignores conditions that any host satisfies. */
-function readSelect(reading: Reading, option: Ask, text: string, current: Demands): Demands {
+function readSelect(reading: Reading, option: ParsedOption, text: string, current: Demands): Demands {
   let demands = current
   for (const part of text.split('&&').map((one) => one.trim().replace(/^\(([^()]*)\)$/, '$1'))) {
     const memory = /^(?:mem|maxmem)\s*(?:>=?|==?)\s*([0-9.]+\s*[kmgtKMGT]?[bB]?)$/.exec(part)
     if (memory) {
       const read = lsfMib(memory[1]!, 2 ** 20)
       if (read.ok) demands = { ...demands, freeMib: Math.max(demands.freeMib, read.value) }
-      else faultOf(reading, option, 'bad_value', read.refusal.detail)
+      else addError(reading, option, 'bad_value', read.refusal.detail)
     } else if (/^(type\s*==?\s*(any|local)|1|(ut|r15s|r1m|mem)\s*<.*|swp\s*>.*)?$/.test(part)) {
       const why = `${part}: the host site selects the nodes`
       if (part !== '') ignore(reading, option, why)
     } else if (/^n?gpus?(_[a-z]+)?\s*>=?\s*[0-9]+$/.test(part)) {
       ignore(reading, option, `${part}: request GPUs with -gpu or rusage`)
     } else {
-      local(reading, option, part)
+      rejectLocal(reading, option, part)
     }
   }
   return demands
@@ -343,7 +343,7 @@ const usagePattern =
 const gpuNames = /^(ngpus_(physical|excl_p|excl_t)|ngpus|gpus?)$/
 
 /** Parses `mem=4000:lic=1,lic2=2`. A resource with a duration is reserved for the entire run. */
-function readUsage(reading: Reading, option: Ask, text: string, current: Demands): Demands {
+function readUsage(reading: Reading, option: ParsedOption, text: string, current: Demands): Demands {
   if (text.includes('||')) {
     unsupported(reading, option, 'alternatives are not supported; specify only one')
     return current
@@ -366,13 +366,13 @@ function readUsage(reading: Reading, option: Ask, text: string, current: Demands
       const read = lsfMib(value, 2 ** 20)
       if (read.ok) {
         demands = { ...demands, memory: larger(demands.memory, of ?? 'host', read.value) }
-      } else faultOf(reading, option, 'bad_value', read.refusal.detail)
+      } else addError(reading, option, 'bad_value', read.refusal.detail)
     } else if (/^(swp|tmp|r15s|r1m|r15m|ut|pg|io|ls|it|scratch|localdisk)$/.test(name)) {
-      local(reading, option, name)
+      rejectLocal(reading, option, name)
     } else {
       const count = integerIn(value, { min: 0, max: coresMax })
       if (!match || count === undefined) {
-        faultOf(reading, option, 'bad_value', `expected mem=4000 or a license count, got '${part}'`)
+        addError(reading, option, 'bad_value', `expected mem=4000 or a license count, got '${part}'`)
       } else if (gpuNames.test(name)) {
         demands = { ...demands, gpus: larger(demands.gpus, of ?? 'host', count) }
       } else if (/^ngpus_(shared|prohibited)$/.test(name)) {
@@ -387,14 +387,14 @@ function readUsage(reading: Reading, option: Ask, text: string, current: Demands
 }
 
 /** Rejects shared GPUs, which no site can guarantee. LSF has also dropped this resource. */
-function sharedGpus(reading: Reading, option: Ask, name: string): void {
+function sharedGpus(reading: Reading, option: ParsedOption, name: string): void {
   const detail =
     `${name} requests fractions of GPUs; request entire GPUs with -gpu num=1 (or override it ` +
     'with #GRID --gpus)'
-  unlessSaid(reading, option, { reason: 'unsupported', detail, unless: ['gpus'] })
+  addOverridableError(reading, option, { reason: 'unsupported', detail, unless: ['gpus'] })
 }
 
-function readSpan(reading: Reading, option: Ask, text: string, current: Demands): Demands {
+function readSpan(reading: Reading, option: ParsedOption, text: string, current: Demands): Demands {
   let demands = current
   for (const part of text.split(/[,\s]+/).filter((one) => one !== '')) {
     const match = /^(hosts|ptile|stripe|block)=(-?[0-9]+)$/.exec(part)
@@ -405,17 +405,17 @@ function readSpan(reading: Reading, option: Ask, text: string, current: Demands)
       demands = { ...demands, ptile: count }
     } else if (match && match[1] === 'block' && count >= 1) {
       ignore(reading, option, 'a host may have several blocks')
-    } else faultOf(reading, option, 'bad_value', `expected hosts=1 or ptile=N, got '${part}'`)
+    } else addError(reading, option, 'bad_value', `expected hosts=1 or ptile=N, got '${part}'`)
   }
   return demands
 }
 
 /** Parses `core(4)` or `thread(2)` as a count per slot. The host determines the binding. */
-function readAffinity(reading: Reading, option: Ask, text: string, current: Demands): Demands {
+function readAffinity(reading: Reading, option: ParsedOption, text: string, current: Demands): Demands {
   const match = /^\s*(core|thread|socket|numa)\s*(?:\(\s*([0-9]+)[^)]*\))?/.exec(text)
   const count = match && countIn(match[2] ?? '1', 1_024)
   if (!match || !count) {
-    faultOf(reading, option, 'bad_value', `expected core(4), got '${text}'`)
+    addError(reading, option, 'bad_value', `expected core(4), got '${text}'`)
     return current
   }
   if (/^(socket|numa)$/.test(match[1]!)) {

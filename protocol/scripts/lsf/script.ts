@@ -7,14 +7,14 @@
 // wins; multiple -R options are merged.
 
 import {
-  faultOf,
+  addError,
   firstWins,
   newReading,
   otherDash,
   overridden,
   unknownOption,
   writtenAs,
-  type Ask,
+  type ParsedOption,
   type DialectInput,
   type OptionWord,
   type Reading,
@@ -58,7 +58,7 @@ export function readLsf(input: DialectInput): Reading {
     reading,
     (input.defaults ?? []).map((text) => ({ text, line: 0 })),
   )
-  const nodes: Ask[] = []
+  const nodes: ParsedOption[] = []
   for (const option of firstWins(reading, [...command, ...remaining, ...weakest.given], isList)) {
     if (ofNodes.test(option.name)) nodes.push(option)
     else treatLsfOption(reading, option)
@@ -68,13 +68,13 @@ export function readLsf(input: DialectInput): Reading {
 }
 
 /** `-o` and `-oo` set the same file, and so do `-e` and `-eo`. */
-function subjectOf({ name }: Ask): string {
+function subjectOf({ name }: ParsedOption): string {
   return name === 'oo' || name === 'eo' ? name.slice(0, 1) : name
 }
 
 const directive = new RegExp(`^\\s*#\\s*BSUB\\s*(?=[-${otherDashes}])`)
 
-function scriptOptions(reading: Reading, script: string): Ask[] {
+function scriptOptions(reading: Reading, script: string): ParsedOption[] {
   const words: OptionWord[] = []
   const lines = script.split('\n')
   for (let index = 0; index < lines.length; index++) {
@@ -91,7 +91,7 @@ function scriptOptions(reading: Reading, script: string): Ask[] {
   return readWords(reading, words).given
 }
 
-function commandOptions(reading: Reading, args: readonly string[]): Ask[] {
+function commandOptions(reading: Reading, args: readonly string[]): ParsedOption[] {
   const { given, rest } = readWords(
     reading,
     args.map((text) => ({ text, line: 0 })),
@@ -134,8 +134,8 @@ function lsfWords(text: string): string[] {
 function readWords(
   reading: Reading,
   words: readonly OptionWord[],
-): { given: Ask[]; rest: readonly OptionWord[] } {
-  const given: Ask[] = []
+): { given: ParsedOption[]; rest: readonly OptionWord[] } {
+  const given: ParsedOption[] = []
   for (let at = 0; at < words.length; at++) {
     const { text, line } = words[at]!
     if (!/^-./.test(text)) {
@@ -160,7 +160,7 @@ function readWords(
     }
     const value = exact ? words[++at]?.text : word.slice(name.length)
     if (value !== undefined) given.push({ name, value, line, written })
-    else faultOf(reading, { line, written }, 'missing_value', 'missing value')
+    else addError(reading, { line, written }, 'missing_value', 'missing value')
   }
   return { given, rest: [] }
 }
@@ -176,5 +176,5 @@ function strayWord(reading: Reading, rest: readonly OptionWord[]): void {
     return
   }
   const detail = `'${text}' is not part of any option; bsub would ignore all options after it`
-  faultOf(reading, { line, written: '#BSUB' }, 'stray_word', detail)
+  addError(reading, { line, written: '#BSUB' }, 'stray_word', detail)
 }

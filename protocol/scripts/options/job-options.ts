@@ -1,7 +1,7 @@
 // Parses the job options that `#GRID` lines and the command line share. Each option has one parser,
 // which rejects an invalid value with the expected form and the actual value.
 
-import { briefly } from '../../base/clip.ts'
+import { abbreviate } from '../../base/clip.ts'
 import { exceedsBytes } from '../../base/encoding.ts'
 import { parseSiteName, type SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
@@ -18,7 +18,7 @@ import {
   everyNoticeKind,
   mailAddresses,
   noticeKinds,
-  sitesAtOnceMax,
+  concurrentSitesMax,
   type Ceilings,
   type NoticeKind,
 } from '../../rules/jobs/constraints.ts'
@@ -200,7 +200,7 @@ const readers = {
   late: (text) => readWord(text, ['end', 'finish'], (late) => ({ late })),
   'at-most': readCeilings,
   'sites-max': (text) => {
-    const sitesMax = integerIn(text, { min: 1, max: sitesAtOnceMax })
+    const sitesMax = integerIn(text, { min: 1, max: concurrentSitesMax })
     return sitesMax === undefined ? bad('1, 2 or 3', text) : ok({ sitesMax })
   },
   gpus: (text) => readCount(text, coresMax, (gpus) => ({ gpus })),
@@ -304,7 +304,7 @@ interface Bad {
 }
 
 function bad(expected: string, text: string): Bad {
-  return refuse({ reason: 'bad_value', detail: `expected ${expected}, got '${briefly(text)}'` })
+  return refuse({ reason: 'bad_value', detail: `expected ${expected}, got '${abbreviate(text)}'` })
 }
 
 function readName(text: string): Read {

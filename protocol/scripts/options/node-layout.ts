@@ -9,7 +9,7 @@ export const nodesMax = 65_536
 export const gpusPerNodeMax = 1_024
 
 /** Distributes `tasks` over `nodes` as evenly as possible, with the larger shares first. */
-export function dealt(tasks: number, nodes: number): { nodes: number; tasks: number }[] {
+export function distribute(tasks: number, nodes: number): { nodes: number; tasks: number }[] {
   const share = Math.floor(tasks / nodes)
   const more = tasks - share * nodes
   const groups = []
@@ -19,18 +19,18 @@ export function dealt(tasks: number, nodes: number): { nodes: number; tasks: num
 }
 
 /** Fills nodes with `perNode` tasks each; the last may have fewer. */
-export function filled(tasks: number, perNode: number): { nodes: number; tasks: number }[] {
+export function fillNodes(tasks: number, perNode: number): { nodes: number; tasks: number }[] {
   const full = { nodes: Math.floor(tasks / perNode), tasks: perNode }
   const last = { nodes: 1, tasks: tasks % perNode }
   return [full, last].filter((group) => group.nodes > 0 && group.tasks > 0)
 }
 
 /** Distributes both tasks and GPUs over the same nodes, and groups nodes with equal shares. */
-export function dealtBoth(
+export function distributeWithGpus(
   nodes: number,
   { tasks, gpus }: { readonly tasks: number; readonly gpus: number },
 ): { nodes: number; tasks: number; gpus: number }[] {
-  const [left, right] = [dealt(tasks, nodes), dealt(gpus, nodes)]
+  const [left, right] = [distribute(tasks, nodes), distribute(gpus, nodes)]
   const groups = []
   let [i, j, fromLeft, fromRight] = [0, 0, left[0]!.nodes, right[0]!.nodes]
   while (i < left.length && j < right.length) {
@@ -65,7 +65,7 @@ function sameEach(left: ChunkOption, right: ChunkOption): boolean {
 }
 
 /** Describes the job limit that the layout exceeds. Returns undefined if it is valid. */
-export function layoutFault(chunks: readonly ChunkOption[]): string | undefined {
+export function layoutError(chunks: readonly ChunkOption[]): string | undefined {
   if (chunks.length > chunksMax) return `at most ${chunksMax} node types are allowed`
   const sums = sumsOf(chunks)
   if (sums.nodes > nodesMax) return `at most ${nodesMax} nodes are allowed`

@@ -10,7 +10,7 @@ import { ok, refuse, type Outcome } from '../../base/outcome.ts'
 import { ownOptionNames } from './native-options.ts'
 import { splitWords } from './script-lines.ts'
 
-export interface AskLine {
+export interface PromptLine {
   /** The name of an option or a variable. */
   readonly name: string
   readonly isVariable: boolean
@@ -26,11 +26,11 @@ const directive = '#GRID-ASK'
 /** These options may be repeated, so they cannot be prompted for. */
 const lists: readonly string[] = ['in', 'out', 'env']
 
-export function isAskLine(text: string): boolean {
+export function isPromptLine(text: string): boolean {
   return text.startsWith(directive) && /^(\s|$)/.test(text.slice(directive.length))
 }
 
-export function readAskLine(text: string): Outcome<AskLine, string> {
+export function readPromptLine(text: string): Outcome<PromptLine, string> {
   const words = splitWords(text.slice(directive.length))
   if (!words) return refuse('unterminated quote')
   const [name = '', question = '', value = '', allowed = '', ...more] = words
@@ -45,7 +45,7 @@ export function readAskLine(text: string): Outcome<AskLine, string> {
     )
   }
   const [, from, to] = /^([0-9]{1,15})-([0-9]{1,15})$/.exec(allowed) ?? []
-  const prompt: AskLine = {
+  const prompt: PromptLine = {
     name,
     isVariable,
     question,
@@ -54,12 +54,12 @@ export function readAskLine(text: string): Outcome<AskLine, string> {
       ? { range: [Number(from), Number(to)] }
       : allowed !== '' && { choices: allowed.split(',') }),
   }
-  const error = value === '' ? undefined : whyNoAnswer(prompt, value)
+  const error = value === '' ? undefined : checkPromptValue(prompt, value)
   return error === undefined ? ok(prompt) : refuse(`invalid default: ${error}`)
 }
 
 /** Validates a value for a prompt. Returns an error message, or undefined if it is allowed. */
-export function whyNoAnswer({ range, choices }: AskLine, text: string): string | undefined {
+export function checkPromptValue({ range, choices }: PromptLine, text: string): string | undefined {
   if (range) {
     const [from, to] = range
     const isIn = /^[0-9]{1,15}$/.test(text) && Number(text) >= from && Number(text) <= to

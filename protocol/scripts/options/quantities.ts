@@ -237,7 +237,7 @@ export function signalBefore(signal: string, seconds: number): JobOptions {
 }
 
 /** Parses a single range `n[-m[:s]]`, as in PBS Pro and Grid Engine. */
-export function readRun(text: string, atOnce: number): Read {
+export function readTaskRange(text: string, atOnce: number): Read {
   if (!/^[0-9]+(-[0-9]+(:[0-9]+)?)?$/.test(text)) {
     return badValue('task numbers such as 1-100 or 1-99:2', text)
   }

@@ -21,7 +21,7 @@ export interface OptionWord {
 }
 
 /** An option with its value. */
-export interface Ask {
+export interface ParsedOption {
   /** The option's name in the scheduler's manual. */
   readonly name: string
   readonly value: string
@@ -31,7 +31,7 @@ export interface Ask {
 }
 
 /** An error that the user can override with a portable option. */
-export interface OpenFault extends DirectiveFault {
+export interface OverridableError extends DirectiveError {
   /**
    * Any one of these options overrides the error, in a `#GRID` line or on gridnode's command line.
    */
@@ -48,7 +48,7 @@ export interface IgnoredDirective {
   readonly overridden?: true
 }
 
-export interface DirectiveFault {
+export interface DirectiveError {
   readonly reason:
     | 'empty'
     | 'carriage_returns'
@@ -106,8 +106,8 @@ export interface Reading {
   readonly written: Partial<Record<keyof JobOptions, string>>
   /** The effective options, as written. */
   readonly settings: Setting[]
-  readonly faults: DirectiveFault[]
-  readonly open: OpenFault[]
+  readonly faults: DirectiveError[]
+  readonly open: OverridableError[]
   readonly ignored: IgnoredDirective[]
   switches: SubmitSwitches
   /** The rest of the command line: a script and its arguments, or a command. */
@@ -140,13 +140,13 @@ export function newReading({ node }: Pick<DialectInput, 'node'> = {}): Reading {
   }
 }
 
-export function honour(reading: Reading, option: Ask, options: JobOptions): void {
+export function applyOption(reading: Reading, option: ParsedOption, options: JobOptions): void {
   reading.options.push(options)
-  for (const key of Object.keys(options)) cameFrom(reading, key as keyof JobOptions, option)
+  for (const key of Object.keys(options)) recordSource(reading, key as keyof JobOptions, option)
   reading.settings.push({ line: option.line, option: option.written, value: option.value })
 }
 
-export function cameFrom(reading: Reading, key: keyof JobOptions, option: Ask): void {
+export function recordSource(reading: Reading, key: keyof JobOptions, option: ParsedOption): void {
   reading.lines[key] = option.line
   reading.written[key] = option.written
 }
@@ -157,42 +157,42 @@ export function note(reading: Reading, line: number, why: string): void {
 }
 
 /** Notes that only the first queue in a list is used, since any of them is acceptable. */
-export function noteQueues(reading: Reading, option: Ask): void {
+export function noteQueues(reading: Reading, option: ParsedOption): void {
   const [first, ...others] = option.value.trim().split(/[\s,]+/)
   if (others.length > 0)
     note(reading, option.line, `using ${first}, the first of the queues ${option.value}`)
 }
 
 /** Applies a parsed value, or records its error. */
-export function take(reading: Reading, option: Ask, read: Outcome<JobOptions, BadValue>): void {
-  if (read.ok) honour(reading, option, read.value)
+export function applyValue(reading: Reading, option: ParsedOption, read: Outcome<JobOptions, BadValue>): void {
+  if (read.ok) applyOption(reading, option, read.value)
   else refuseValue(reading, option, read.refusal)
 }
 
-export function refuseValue(reading: Reading, option: Ask, { detail, unless }: BadValue): void {
-  if (unless === undefined) faultOf(reading, option, 'bad_value', detail)
-  else unlessSaid(reading, option, { reason: 'bad_value', detail, unless: [unless] })
+export function refuseValue(reading: Reading, option: ParsedOption, { detail, unless }: BadValue): void {
+  if (unless === undefined) addError(reading, option, 'bad_value', detail)
+  else addOverridableError(reading, option, { reason: 'bad_value', detail, unless: [unless] })
 }
 
-export function ignore(reading: Reading, option: Ask, why: string): void {
+export function ignore(reading: Reading, option: ParsedOption, why: string): void {
   reading.ignored.push({ line: option.line, option: option.written, why })
 }
 
-export function overridden(reading: Reading, option: Ask, why: string): void {
+export function overridden(reading: Reading, option: ParsedOption, why: string): void {
   reading.ignored.push({ line: option.line, option: option.written, why, overridden: true })
 }
 
-export function unsupported(reading: Reading, option: Ask, why: string): void {
-  faultOf(reading, option, 'unsupported', why)
+export function unsupported(reading: Reading, option: ParsedOption, why: string): void {
+  addError(reading, option, 'unsupported', why)
 }
 
 /** Rejects a cluster-specific option, unless the user states the job's actual requirements. */
-export function local(reading: Reading, option: Ask, what = 'it'): void {
+export function rejectLocal(reading: Reading, option: ParsedOption, what = 'it'): void {
   const detail =
     `${what} is cluster-specific, and the job may run elsewhere; override it by stating the ` +
     "job's requirements with --require (--require true for none)"
   const error = { reason: 'unsupported', detail } as const
-  unlessSaid(reading, option, { ...error, unless: ['requirements', 'sites'] })
+  addOverridableError(reading, option, { ...error, unless: ['requirements', 'sites'] })
 }
 
 /**
@@ -200,9 +200,9 @@ export function local(reading: Reading, option: Ask, what = 'it'): void {
  * the request is only a preference. Otherwise it requests all resources of a node, whose size is
  * returned.
  */
-export function alone(
+export function exclusiveNode(
   reading: Reading,
-  option: Ask,
+  option: ParsedOption,
   specified: { readonly cores: boolean },
 ): NodeSize | undefined {
   if (specified.cores) {
@@ -212,16 +212,16 @@ export function alone(
   const { node } = reading
   if (!node) {
     const detail = `${wholeNodeUnknown}; specify the number of cores, for example with #GRID --cores`
-    unlessSaid(reading, option, { reason: 'unsupported', detail, unless: ['cores'] })
+    addOverridableError(reading, option, { reason: 'unsupported', detail, unless: ['cores'] })
     return undefined
   }
-  cameFrom(reading, 'cores', option)
+  recordSource(reading, 'cores', option)
   reading.settings.push({ line: option.line, option: option.written, value: option.value })
   noteWhole(reading, option, `${node.cores} cores`)
   return node
 }
 
-export function noteWhole(reading: Reading, option: Ask, size: string): void {
+export function noteWhole(reading: Reading, option: ParsedOption, size: string): void {
   note(
     reading,
     option.line,
@@ -239,18 +239,18 @@ export function wholeChunk(node: NodeSize, chunk: ChunkOption): ChunkOption {
   }
 }
 
-export function unlessSaid(
+export function addOverridableError(
   reading: Reading,
-  option: Ask,
-  error: Pick<OpenFault, 'reason' | 'detail' | 'unless'>,
+  option: ParsedOption,
+  error: Pick<OverridableError, 'reason' | 'detail' | 'unless'>,
 ): void {
   reading.open.push({ ...error, line: option.line, option: option.written })
 }
 
-export function faultOf(
+export function addError(
   reading: Reading,
-  option: Pick<Ask, 'line' | 'written'>,
-  reason: DirectiveFault['reason'],
+  option: Pick<ParsedOption, 'line' | 'written'>,
+  reason: DirectiveError['reason'],
   detail: string,
 ): void {
   reading.faults.push({ reason, line: option.line, option: option.written, detail })
@@ -259,13 +259,13 @@ export function faultOf(
 /** Reports a word that starts with a typographic dash, and so is not an option. */
 export function otherDash(
   reading: Reading,
-  option: Pick<Ask, 'line' | 'written'>,
+  option: Pick<ParsedOption, 'line' | 'written'>,
   word: string,
 ): void {
   const detail =
     `'${word.slice(0, 60)}' starts with a typographic dash, as inserted by word processors; ` +
     'replace it with -'
-  faultOf(reading, option, 'stray_word', detail)
+  addError(reading, option, 'stray_word', detail)
 }
 
 /** No suggestions are made after this many errors, because finding them is the slowest step. */
@@ -273,7 +273,7 @@ const hintsMax = 100
 
 export function unknownOption(
   reading: Reading,
-  option: Pick<Ask, 'line' | 'written'>,
+  option: Pick<ParsedOption, 'line' | 'written'>,
   name: string,
   known: readonly string[],
 ): void {
@@ -282,7 +282,7 @@ export function unknownOption(
   const near = shouldSuggest ? nearest(bare(name), known.map(bare)) : undefined
   const suggestion = near === undefined ? undefined : known.find((one) => bare(one) === near)
   const hint = suggestion === undefined ? '' : `; did you mean ${suggestion}?`
-  faultOf(reading, option, 'unknown_option', `unknown option${hint}`)
+  addError(reading, option, 'unknown_option', `unknown option${hint}`)
 }
 
 /** Strips the leading dashes, which would make short names look similar. */
@@ -293,27 +293,27 @@ function bare(option: string): string {
 /** Keeps the last occurrence of each option, and reports earlier ones as overridden. */
 export function lastWins(
   reading: Reading,
-  given: readonly Ask[],
+  given: readonly ParsedOption[],
   accumulates: (name: string) => boolean = () => false,
-): Ask[] {
+): ParsedOption[] {
   return resolveDuplicates(reading, given, accumulates, true)
 }
 
 export function firstWins(
   reading: Reading,
-  given: readonly Ask[],
+  given: readonly ParsedOption[],
   accumulates: (name: string) => boolean = () => false,
-): Ask[] {
+): ParsedOption[] {
   return resolveDuplicates(reading, given, accumulates, false)
 }
 
 function resolveDuplicates(
   reading: Reading,
-  given: readonly Ask[],
+  given: readonly ParsedOption[],
   accumulates: (name: string) => boolean,
   last: boolean,
-): Ask[] {
-  const winners = new Map<string, Ask>()
+): ParsedOption[] {
+  const winners = new Map<string, ParsedOption>()
   for (const option of given) {
     if (last || !winners.has(option.name)) winners.set(option.name, option)
   }
@@ -321,13 +321,13 @@ function resolveDuplicates(
     const winner = winners.get(option.name)!
     if (winner === option || accumulates(option.name)) return true
     if (winner.value !== option.value || winner.written !== option.written) {
-      overridden(reading, option, `${place(winner)} overrides it`)
+      overridden(reading, option, `${describeLine(winner)} overrides it`)
     }
     return false
   })
 }
 
-export function place({ line }: { readonly line: number }): string {
+export function describeLine({ line }: { readonly line: number }): string {
   return line === 0 ? 'the command line' : `line ${line}`
 }
 
@@ -337,7 +337,7 @@ export function writtenAs(prefix: string, line: number, option: string): string 
 }
 
 /** Formats an error as `line 3: #SBATCH --mem: expected …`. */
-export function describeFault(error: DirectiveFault): string {
+export function formatDirectiveError(error: DirectiveError): string {
   const option = error.option === '' ? '' : `${error.option}: `
   return `${error.line === 0 ? '' : `line ${error.line}: `}${option}${error.detail}`
 }

@@ -11,16 +11,16 @@ import {
   readQueue,
 } from '../options/job-options.ts'
 import { mailOptions, takeMail, takeMailUser } from '../options/mail-events.ts'
-import { readPath, readPriority, readRun, readVariables } from '../options/quantities.ts'
+import { readPath, readPriority, readTaskRange, readVariables } from '../options/quantities.ts'
 import {
   entry,
-  faultOf,
-  honour,
+  addError,
+  applyOption,
   ignore,
-  local,
-  take,
+  rejectLocal,
+  applyValue,
   unsupported,
-  type Ask,
+  type ParsedOption,
   type PbsFlavor,
   type Reading,
 } from '../options/reading.ts'
@@ -50,22 +50,22 @@ const unsupportedLetters: Readonly<Record<string, string>> = {
   x: 'batch jobs are not interactive',
 }
 
-export function treatPbsOption(reading: Reading, option: Ask, flavor: PbsFlavor): void {
+export function treatPbsOption(reading: Reading, option: ParsedOption, flavor: PbsFlavor): void {
   const { name, value } = option
   switch (name) {
     case 'a':
-      return take(reading, option, readPosixBegin(value))
+      return applyValue(reading, option, readPosixBegin(value))
     case 'A':
-      return take(reading, option, readProject(value))
+      return applyValue(reading, option, readProject(value))
     case 'd':
     case 'w':
-      return take(
+      return applyValue(
         reading,
         option,
         readPath(value, (workDirectory) => ({ workDirectory })),
       )
     case 'e':
-      return take(
+      return applyValue(
         reading,
         option,
         readPath(pathOf(value), (stderrPath) => ({ stderrPath })),
@@ -74,7 +74,7 @@ export function treatPbsOption(reading: Reading, option: Ask, flavor: PbsFlavor)
       reading.switches = { ...reading.switches, scriptArguments: value }
       return
     case 'h':
-      return honour(reading, option, { hold: true })
+      return applyOption(reading, option, { hold: true })
     case 'j':
       return takeJoin(reading, option)
     case 'J':
@@ -97,16 +97,16 @@ export function treatPbsOption(reading: Reading, option: Ask, flavor: PbsFlavor)
     case 'N':
       return takeName(reading, option)
     case 'o':
-      return take(
+      return applyValue(
         reading,
         option,
         readPath(pathOf(value), (stdoutPath) => ({ stdoutPath })),
       )
     case 'p':
-      return take(reading, option, readPriority(value.trim()))
+      return applyValue(reading, option, readPriority(value.trim()))
     case 'P':
       return flavor === 'pbs'
-        ? take(reading, option, readProject(value))
+        ? applyValue(reading, option, readProject(value))
         : ignore(reading, option, 'the host chooses the user account')
     case 'q':
       return takeQueue(reading, option)
@@ -117,9 +117,9 @@ export function treatPbsOption(reading: Reading, option: Ask, flavor: PbsFlavor)
     case 't':
       return takeTorqueArray(reading, option)
     case 'v':
-      return take(reading, option, readVariables(value))
+      return applyValue(reading, option, readVariables(value))
     case 'V':
-      return honour(reading, option, { wholeEnvironment: true })
+      return applyOption(reading, option, { wholeEnvironment: true })
     case 'W':
       return takeAttributes(reading, option)
     case 'z':
@@ -139,61 +139,61 @@ function pathOf(text: string): string {
   return text.replace(/^[A-Za-z0-9_.-]*:/, '')
 }
 
-function takeJoin(reading: Reading, option: Ask): void {
-  if (option.value === 'n') honour(reading, option, { joinStreams: false })
-  else if (/^(oe|eo)$/.test(option.value)) honour(reading, option, { joinStreams: true })
-  else faultOf(reading, option, 'bad_value', `expected oe, eo or n, got '${option.value}'`)
+function takeJoin(reading: Reading, option: ParsedOption): void {
+  if (option.value === 'n') applyOption(reading, option, { joinStreams: false })
+  else if (/^(oe|eo)$/.test(option.value)) applyOption(reading, option, { joinStreams: true })
+  else addError(reading, option, 'bad_value', `expected oe, eo or n, got '${option.value}'`)
 }
 
 /** Parses PBS Pro's `X-Y[:Z][%max]`, which must span more than one task. */
-function takeRange(reading: Reading, option: Ask): void {
+function takeRange(reading: Reading, option: ParsedOption): void {
   const [run = '', limit] = option.value.split('%')
   const atOnce = limit === undefined ? 0 : integerIn(limit, { min: 1, max: 100_000 })
   const match = /^([0-9]+)-([0-9]+)/.exec(run)
   if (!match || Number(match[1]) >= Number(match[2]) || atOnce === undefined) {
-    return faultOf(
+    return addError(
       reading,
       option,
       'bad_value',
       `expected a range such as 1-100:2, got '${option.value}'`,
     )
   }
-  take(reading, option, readRun(run, atOnce))
+  applyValue(reading, option, readTaskRange(run, atOnce))
 }
 
 /** Parses a Torque task list such as 0-4,9%2. */
-function takeTorqueArray(reading: Reading, option: Ask): void {
-  take(reading, option, readArray(option.value.replaceAll(' ', '')))
+function takeTorqueArray(reading: Reading, option: ParsedOption): void {
+  applyValue(reading, option, readArray(option.value.replaceAll(' ', '')))
 }
 
-function takeName(reading: Reading, option: Ask): void {
+function takeName(reading: Reading, option: ParsedOption): void {
   const form = 'a name without spaces that starts with a letter, a digit or one of _.+-'
   if (!/^[A-Za-z0-9_.+-][^\s]{0,229}$/.test(option.value)) {
-    return take(reading, option, badValue(form, option.value, 'name'))
+    return applyValue(reading, option, badValue(form, option.value, 'name'))
   }
-  take(reading, option, readJobOption('name', option.value))
+  applyValue(reading, option, readJobOption('name', option.value))
 }
 
-function takeQueue(reading: Reading, option: Ask): void {
+function takeQueue(reading: Reading, option: ParsedOption): void {
   const [queue = '', server] = option.value.split('@')
   if (server !== undefined && server !== '') {
     ignore(reading, option, `server ${server} is not contacted; select sites with #GRID --sites`)
   }
-  if (queue !== '') take(reading, option, readQueue(queue))
+  if (queue !== '') applyValue(reading, option, readQueue(queue))
 }
 
-function takeRerun(reading: Reading, option: Ask): void {
+function takeRerun(reading: Reading, option: ParsedOption): void {
   if (option.value === 'y' || option.value === 'n')
-    honour(reading, option, { rerun: option.value === 'y' })
-  else faultOf(reading, option, 'bad_value', `expected y or n, got '${option.value}'`)
+    applyOption(reading, option, { rerun: option.value === 'y' })
+  else addError(reading, option, 'bad_value', `expected y or n, got '${option.value}'`)
 }
 
 /** Parses `path[@host],…`, preferring the entry without a host. */
-function takeShell(reading: Reading, option: Ask): void {
+function takeShell(reading: Reading, option: ParsedOption): void {
   const parts = option.value.split(',')
   const shell = parts.find((part) => !part.includes('@')) ?? parts[0]!.split('@')[0]!
-  if (/^\/[^\s]*$/.test(shell)) honour(reading, option, { shell })
-  else faultOf(reading, option, 'bad_value', `expected an absolute path, got '${option.value}'`)
+  if (/^\/[^\s]*$/.test(shell)) applyOption(reading, option, { shell })
+  else addError(reading, option, 'bad_value', `expected an absolute path, got '${option.value}'`)
 }
 
 const ignoredAttributes: Readonly<Record<string, string>> = {
@@ -210,12 +210,12 @@ const ignoredAttributes: Readonly<Record<string, string>> = {
 }
 
 /** Parses `-W name=value[,name=value…]`. The values of depend and stagein may contain commas. */
-function takeAttributes(reading: Reading, option: Ask): void {
+function takeAttributes(reading: Reading, option: ParsedOption): void {
   const parts = option.value.trim().split(/,(?=[A-Za-z_]+=)/)
   for (const part of parts) {
     const match = /^\s*([A-Za-z_]+)\s*=\s*([^]*)$/.exec(part)
     if (!match) {
-      faultOf(reading, option, 'bad_value', `expected name=value, got '${part}'`)
+      addError(reading, option, 'bad_value', `expected name=value, got '${part}'`)
       continue
     }
     const [, name = '', value = ''] = match
@@ -226,32 +226,32 @@ function takeAttributes(reading: Reading, option: Ask): void {
   }
 }
 
-function takeAttribute(reading: Reading, option: Ask, name: string): void {
+function takeAttribute(reading: Reading, option: ParsedOption, name: string): void {
   const { value } = option
   switch (name) {
     case 'depend':
-      return take(reading, option, readPbsDependency(value))
+      return applyValue(reading, option, readPbsDependency(value))
     case 'block':
       if (/^true$/i.test(value)) reading.switches = { ...reading.switches, wait: true }
       return
     case 'max_run_subjobs': {
       const atOnce = integerIn(value, { min: 1, max: 100_000 })
       if (atOnce === undefined)
-        return faultOf(reading, option, 'bad_value', `expected a positive integer, got '${value}'`)
+        return addError(reading, option, 'bad_value', `expected a positive integer, got '${value}'`)
       const array = reading.options.findLast((one) => one.array)?.array
       return array
-        ? honour(reading, option, { array: { ...array, atOnce } })
+        ? applyOption(reading, option, { array: { ...array, atOnce } })
         : ignore(reading, option, 'the job is not an array')
     }
     case 'interactive':
       return /^false$/i.test(value)
-        ? honour(reading, option, {})
+        ? applyOption(reading, option, {})
         : unsupported(reading, option, 'batch jobs are not interactive')
     case 'stagein':
     case 'stageout':
       return unsupported(reading, option, `use #GRID ${name === 'stagein' ? '--in' : '--out'}`)
     case 'x':
-      return local(reading, option)
+      return rejectLocal(reading, option)
   }
   return unsupported(reading, option, notSupported)
 }

@@ -4,23 +4,23 @@
 
 import { divUp } from '../../base/units.ts'
 import type { ChunkOption, EnvironmentOption, JobOptions } from '../options/job-options.ts'
-import { filled, layoutFault, layoutOptions, nodesMax, sumsOf } from '../options/node-layout.ts'
+import { fillNodes, layoutError, layoutOptions, nodesMax, sumsOf } from '../options/node-layout.ts'
 import { countIn, pbsMib, readPbsTime } from '../options/quantities.ts'
 import {
-  alone,
-  cameFrom,
+  exclusiveNode,
+  recordSource,
   entry,
-  faultOf,
+  addError,
   firstWins,
-  honour,
+  applyOption,
   ignore,
   lastWins,
-  local,
+  rejectLocal,
   note,
-  take,
+  applyValue,
   unsupported,
   wholeChunk,
-  type Ask,
+  type ParsedOption,
   type NodeSize,
   type PbsFlavor,
   type Reading,
@@ -32,9 +32,9 @@ import {
  */
 export function splitPbsResources(
   reading: Reading,
-  given: readonly Ask[],
+  given: readonly ParsedOption[],
   flavor: PbsFlavor,
-): Ask[] {
+): ParsedOption[] {
   const split = given.flatMap((item) => splitOne(reading, item))
   const command = lastWins(
     reading,
@@ -45,8 +45,8 @@ export function splitPbsResources(
   return firstWins(reading, [...command, ...script])
 }
 
-function splitOne(reading: Reading, item: Ask): Ask[] {
-  const found: Ask[] = []
+function splitOne(reading: Reading, item: ParsedOption): ParsedOption[] {
+  const found: ParsedOption[] = []
   for (const part of partsOf(item.value)) {
     if (part.trim() === 'wd') {
       found.push({ ...item, name: 'wd', value: '', written: `${item.written} wd` })
@@ -58,7 +58,7 @@ function splitOne(reading: Reading, item: Ask): Ask[] {
       const name = match[1]!.toLowerCase()
       found.push({ name, value, line: item.line, written: `${item.written} ${name}` })
     } else {
-      faultOf(reading, item, 'bad_value', `expected name=value such as mem=4gb, got '${part}'`)
+      addError(reading, item, 'bad_value', `expected name=value such as mem=4gb, got '${part}'`)
     }
   }
   return found
@@ -103,13 +103,13 @@ const unsupportedResources: Readonly<Record<string, string>> = {
 /** Resource names that clusters use for the GPU model. */
 const gpuKind = /^(gpu_?(type|model)|accelerator_model)$/
 
-function takeGpuKind(reading: Reading, item: Ask, gpuModel: string): void {
+function takeGpuKind(reading: Reading, item: ParsedOption, gpuModel: string): void {
   if (gpuModel === 'any') return
   reading.options.push({ gpuModel })
-  cameFrom(reading, 'gpuModel', item)
+  recordSource(reading, 'gpuModel', item)
 }
 
-type Resources = ReadonlyMap<string, Ask>
+type Resources = ReadonlyMap<string, ParsedOption>
 
 const ofNodes = new Set([
   'select',
@@ -134,19 +134,19 @@ const namesCores = /(^|[:+])(ncpus|ppn|cpp|procs)=/i
 
 export function resolvePbsResources(
   reading: Reading,
-  given: readonly Ask[],
+  given: readonly ParsedOption[],
   flavor: PbsFlavor,
 ): void {
-  const nodes = new Map<string, Ask>()
+  const nodes = new Map<string, ParsedOption>()
   let whole: NodeSize | undefined
   for (const item of given) {
     if (item.name === 'walltime') {
-      take(reading, item, readPbsTime(item.value, flavor === 'torque'))
+      applyValue(reading, item, readPbsTime(item.value, flavor === 'torque'))
     } else if (item.name === 'wd') {
-      honour(reading, item, { workDirectory: '.' })
+      applyOption(reading, item, { workDirectory: '.' })
     } else if (item.name === 'naccesspolicy') {
       const cores = given.some(({ name, value }) => namesCores.test(`${name}=${value}`))
-      if (/^(single|unique)/i.test(item.value)) whole = alone(reading, item, { cores })
+      if (/^(single|unique)/i.test(item.value)) whole = exclusiveNode(reading, item, { cores })
       else ignore(reading, item, 'each site sets its own node sharing policy')
     } else if (ofNodes.has(item.name)) {
       nodes.set(item.name, item)
@@ -156,7 +156,7 @@ export function resolvePbsResources(
       if (why !== undefined) ignore(reading, item, why)
       else if (rejection !== undefined) unsupported(reading, item, rejection)
       else if (gpuKind.test(item.name)) takeGpuKind(reading, item, item.value)
-      else local(reading, item)
+      else rejectLocal(reading, item)
     }
   }
   const [first] = nodes.values()
@@ -167,9 +167,9 @@ export function resolvePbsResources(
   const before = reading.faults.length
   const requested = chunksOf(reading, nodes)
   const chunks = whole ? requested.map((chunk) => wholeChunk(whole, chunk)) : requested
-  const error = layoutFault(chunks)
+  const error = layoutError(chunks)
   const about = nodes.get('select') ?? nodes.get('nodes') ?? first
-  if (error !== undefined) faultOf(reading, about, 'bad_value', error)
+  if (error !== undefined) addError(reading, about, 'bad_value', error)
   if (reading.faults.length > before || chunks.length === 0) return
   applyNodes(reading, nodes, chunks)
 }
@@ -181,9 +181,9 @@ function applyNodes(reading: Reading, nodes: Resources, chunks: readonly ChunkOp
     reading.written.cores !== undefined || [...nodes.keys()].some((name) => !/^p?v?mem$/.test(name))
   reading.options.push(hasCores ? options : rest)
   const shown: JobOptions = hasCores ? options : rest
-  const from = (...names: readonly string[]): Ask | undefined =>
+  const from = (...names: readonly string[]): ParsedOption | undefined =>
     names.flatMap((name) => nodes.get(name) ?? [])[0]
-  const sources: readonly (readonly [keyof JobOptions, Ask | undefined])[] = [
+  const sources: readonly (readonly [keyof JobOptions, ParsedOption | undefined])[] = [
     ['chunks', from('select', 'nodes', 'mppwidth')],
     ['cores', from('select', 'nodes', 'ncpus', 'procs', 'mppwidth', 'mpiprocs')],
     [
@@ -194,7 +194,7 @@ function applyNodes(reading: Reading, nodes: Resources, chunks: readonly ChunkOp
     ['gpus', from('ngpus', 'gpus', 'select', 'nodes')],
   ]
   for (const [key, item] of sources) {
-    if (item && (shown[key] !== undefined || shown.chunks)) cameFrom(reading, key, item)
+    if (item && (shown[key] !== undefined || shown.chunks)) recordSource(reading, key, item)
   }
   const packed = sumsOf(chunks).nodes === 1
   const [select, spec] = [nodes.get('select'), nodes.get('nodes')]
@@ -255,7 +255,7 @@ function threadsOf(reading: Reading, select: string, node: ChunkOption): void {
 }
 
 /** Parses `N:ncpus=4:mem=8gb+…`. A chunk has one core by default. */
-function selectChunks(reading: Reading, item: Ask): ChunkOption[] {
+function selectChunks(reading: Reading, item: ParsedOption): ChunkOption[] {
   const chunks: ChunkOption[] = []
   const texts = item.value.split('+')
   if (!texts.every((text) => /:ncpus=/i.test(`:${text}`))) {
@@ -265,7 +265,7 @@ function selectChunks(reading: Reading, item: Ask): ChunkOption[] {
     const parts = text.split(':')
     const nodes = /^[0-9]+$/.test(parts[0]!) ? countIn(parts.shift()!, nodesMax) : 1
     if (nodes === undefined || text === '') {
-      faultOf(
+      addError(
         reading,
         item,
         'bad_value',
@@ -276,7 +276,7 @@ function selectChunks(reading: Reading, item: Ask): ChunkOption[] {
     const names = parts.map((part) => part.split('=')[0]!.toLowerCase())
     const twice = names.find((name, i) => names.indexOf(name) < i)
     if (twice !== undefined) {
-      faultOf(reading, item, 'bad_value', `${twice} appears twice in the chunk '${text}'`)
+      addError(reading, item, 'bad_value', `${twice} appears twice in the chunk '${text}'`)
       return []
     }
     let chunk = { nodes, cores: 1, memoryMib: 0, gpus: 0 }
@@ -286,7 +286,7 @@ function selectChunks(reading: Reading, item: Ask): ChunkOption[] {
   return chunks
 }
 
-function chunkPart(reading: Reading, item: Ask, part: string): Partial<ChunkOption> {
+function chunkPart(reading: Reading, item: ParsedOption, part: string): Partial<ChunkOption> {
   const match = /^([A-Za-z_][A-Za-z0-9_]*)=(.+)$/.exec(part)
   const [, name = '', value = ''] = match ?? []
   const own = { ...item, written: `${item.written} ${name === '' ? part : name}` }
@@ -310,8 +310,8 @@ function chunkPart(reading: Reading, item: Ask, part: string): Partial<ChunkOpti
       return {}
   }
   if (match && gpuKind.test(name)) takeGpuKind(reading, own, value)
-  else if (match) local(reading, own)
-  else faultOf(reading, item, 'bad_value', `expected name=value in the chunk, got '${part}'`)
+  else if (match) rejectLocal(reading, own)
+  else addError(reading, item, 'bad_value', `expected name=value in the chunk, got '${part}'`)
   return {}
 }
 
@@ -323,17 +323,17 @@ function setThreads(reading: Reading, value: string): void {
   reading.options.push({ environment })
 }
 
-function numberOf(reading: Reading, item: Ask, value: string): number {
+function numberOf(reading: Reading, item: ParsedOption, value: string): number {
   const count = countIn(value, nodesMax)
   if (count !== undefined) return count
-  faultOf(reading, item, 'bad_value', `expected a number from 1 to ${nodesMax}, got '${value}'`)
+  addError(reading, item, 'bad_value', `expected a number from 1 to ${nodesMax}, got '${value}'`)
   return 1
 }
 
-function mibOf(reading: Reading, item: Ask, value: string): number {
+function mibOf(reading: Reading, item: ParsedOption, value: string): number {
   const read = pbsMib(value)
   if (read.ok) return read.value
-  faultOf(reading, item, 'bad_value', read.refusal.detail)
+  addError(reading, item, 'bad_value', read.refusal.detail)
   return 0
 }
 
@@ -348,16 +348,16 @@ function placed(reading: Reading, resources: Resources, chunks: ChunkOption[]): 
   let pack = false
   const nodes = resources.get('nodes')
   const isExclusive = nodes !== undefined && /#(?!shared\b)/.test(nodes.value)
-  let whole = isExclusive ? alone(reading, nodes, { cores }) : undefined
+  let whole = isExclusive ? exclusiveNode(reading, nodes, { cores }) : undefined
   if (item)
     for (const word of item.value.toLowerCase().split(':')) {
       if (word === 'pack') pack = true
       else if (/^excl(host)?$/.test(word)) {
-        whole = alone(reading, item, { cores })
+        whole = exclusiveNode(reading, item, { cores })
       } else if (word.startsWith('group=')) {
         ignore(reading, item, 'the host selects the nodes')
       } else if (!/^(free|v?scatter|shared?)$/.test(word)) {
-        faultOf(reading, item, 'bad_value', `expected free, pack or scatter, got '${word}'`)
+        addError(reading, item, 'bad_value', `expected free, pack or scatter, got '${word}'`)
       }
     }
   const laid = pack && chunks.length > 0 ? [{ ...sumsOf(chunks), nodes: 1 }] : chunks
@@ -398,7 +398,7 @@ function crayChunks(reading: Reading, resources: Resources): ChunkOption[] {
   const depth = number('mppdepth', 1)
   const memory = resources.get('mppmem')
   const mib = memory ? mibOf(reading, memory, memory.value) : 0
-  return filled(processes, number('mppnppn', processes)).map(({ nodes, tasks }) => ({
+  return fillNodes(processes, number('mppnppn', processes)).map(({ nodes, tasks }) => ({
     nodes,
     cores: tasks * depth,
     memoryMib: tasks * mib,
@@ -427,7 +427,7 @@ function oneChunk(reading: Reading, resources: Resources): ChunkOption[] {
  * Parses `2:ppn=4:gpus=1+1:ppn=8`; cpp and ncpus are cores per process. Node names and properties
  * are cluster-specific.
  */
-function nodesChunks(reading: Reading, item: Ask): ChunkOption[] {
+function nodesChunks(reading: Reading, item: ParsedOption): ChunkOption[] {
   const [spec = ''] = item.value.split('#')
   return spec.split('+').map((text): ChunkOption => {
     const parts = text.split(':')
@@ -445,7 +445,7 @@ function nodesChunks(reading: Reading, item: Ask): ChunkOption[] {
       else if (/^(shared|exclusive(_(thread|process))?|default|reseterr)$/.test(name)) {
         ignore(reading, own, 'the host sets the GPU mode')
       } else {
-        local(reading, own, name === '' ? 'this' : name)
+        rejectLocal(reading, own, name === '' ? 'this' : name)
       }
     }
     return { ...chunk, cores: processes * coresOfEach }

@@ -7,14 +7,14 @@
 // options, the last wins.
 
 import {
-  faultOf,
+  addError,
   ignore,
   lastWins,
   newReading,
   otherDash,
   unknownOption,
   writtenAs,
-  type Ask,
+  type ParsedOption,
   type DialectInput,
   type PbsFlavor,
   type Reading,
@@ -92,7 +92,7 @@ export function readPbs(input: DialectInput, flavor: PbsFlavor): Reading {
  * Returns the directive prefix. -C on the command line changes it; an empty prefix disables
  * directives.
  */
-function prefixOf(command: readonly Ask[]): string {
+function prefixOf(command: readonly ParsedOption[]): string {
   return command.findLast(({ name }) => name === 'C')?.value ?? '#PBS'
 }
 
@@ -100,8 +100,8 @@ function scriptOptions(
   reading: Reading,
   script: string,
   { flavor, prefix }: { flavor: PbsFlavor; prefix: string },
-): Ask[] {
-  const given: Ask[] = []
+): ParsedOption[] {
+  const given: ParsedOption[] = []
   let stop = 0
   const lines = script.split('\n')
   for (let index = 0; index < lines.length; index++) {
@@ -123,7 +123,7 @@ function scriptOptions(
     const words = pbsWords(whole.text.trimStart().slice(prefix.length))
     const option = { line, written: prefix }
     if (words === undefined) {
-      faultOf(reading, option, 'quote', 'unterminated quote')
+      addError(reading, option, 'quote', 'unterminated quote')
       continue
     }
     const { rest } = readOptions(reading, words, { line, flavor, prefix, given })
@@ -147,14 +147,14 @@ function strayWords(
   else if (flavor === 'torque') ignore(reading, option, `'${shown}' is not part of any option`)
   else if (first.startsWith('#')) {
     const detail = `qsub rejects a comment after options: '${shown}'; remove it`
-    faultOf(reading, option, 'stray_word', detail)
+    addError(reading, option, 'stray_word', detail)
   } else {
-    faultOf(reading, option, 'stray_word', `expected an option such as -l, got '${shown}'`)
+    addError(reading, option, 'stray_word', `expected an option such as -l, got '${shown}'`)
   }
 }
 
-function commandOptions(reading: Reading, args: readonly string[], flavor: PbsFlavor): Ask[] {
-  const given: Ask[] = []
+function commandOptions(reading: Reading, args: readonly string[], flavor: PbsFlavor): ParsedOption[] {
+  const given: ParsedOption[] = []
   const { rest, command } = readOptions(reading, args, {
     line: 0,
     flavor,
@@ -170,7 +170,7 @@ interface Into {
   readonly line: number
   readonly flavor: PbsFlavor
   readonly prefix: string
-  readonly given: Ask[]
+  readonly given: ParsedOption[]
 }
 
 /** Parses options as GNU getopt does: flags may be combined, and operands are moved to the end. */
@@ -207,7 +207,7 @@ function readOptions(
       const joined = word.slice(i + 1)
       const value = joined === '' ? words[++at] : joined
       if (value !== undefined) given.push({ name: letter, value, line, written })
-      else faultOf(reading, { line, written }, 'missing_value', 'missing value')
+      else addError(reading, { line, written }, 'missing_value', 'missing value')
       break
     }
   }

@@ -7,25 +7,25 @@
 
 import { divUp } from '../../base/units.ts'
 import { integerIn, type ChunkOption, type JobOptions } from '../options/job-options.ts'
-import { dealtBoth, layoutFault, layoutOptions, nodesMax } from '../options/node-layout.ts'
+import { distributeWithGpus, layoutError, layoutOptions, nodesMax } from '../options/node-layout.ts'
 import { countIn, slurmMib } from '../options/quantities.ts'
 import {
-  cameFrom,
-  faultOf,
+  recordSource,
+  addError,
   ignore,
-  local,
+  rejectLocal,
   note,
-  place,
+  describeLine,
   refuseValue,
   unsupported,
-  type Ask,
+  type ParsedOption,
   type Reading,
 } from '../options/reading.ts'
 
 /** The variable that tells srun how many processes to start. */
 export const tasksVariable = 'SLURM_NTASKS'
 
-type OptionsByName = ReadonlyMap<string, Ask>
+type OptionsByName = ReadonlyMap<string, ParsedOption>
 
 interface Counts {
   readonly reading: Reading
@@ -57,15 +57,15 @@ export function sbatchLayout(reading: Reading, given: OptionsByName): Layout | u
   // In other cases, -B has already determined the task count, or only constrains node selection.
   const isLeast = given.has('ntasks-per-gpu') && !given.has('ntasks')
   const minimum = Math.max(count(counts, 'mincpus') ?? 1, isLeast ? extra : 1)
-  const groups = dealtBoth(used, { tasks: all, gpus: gpus.total ?? 0 })
+  const groups = distributeWithGpus(used, { tasks: all, gpus: gpus.total ?? 0 })
   const chunks = groups.map(({ nodes: many, tasks, gpus: share }): ChunkOption => {
     const own = gpus.perNode ?? (gpus.total === undefined ? (gpus.perTask ?? 0) * tasks : share)
     const cores = Math.max(tasks * perTask, own * perGpu, minimum)
     return { nodes: many, cores, gpus: own, memoryMib: memoryOfNode(counts, { cores, gpus: own }) }
   })
-  const error = layoutFault(chunks)
+  const error = layoutError(chunks)
   if (error !== undefined) {
-    faultOf(
+    addError(
       reading,
       given.get('nodes') ?? given.get('ntasks') ?? firstOf(given),
       'bad_value',
@@ -88,8 +88,8 @@ function rejectConflicts({ reading, given }: Counts): void {
     const item = given.get(option)
     const first = given.get(other)
     if (item && first) {
-      const why = `mutually exclusive with ${first.written} (${place(first)}); use only one of them`
-      faultOf(reading, item, 'bad_value', why)
+      const why = `mutually exclusive with ${first.written} (${describeLine(first)}); use only one of them`
+      addError(reading, item, 'bad_value', why)
     }
   }
   const counting = ['gpus', 'ntasks', 'ntasks-per-node', 'nodes', 'extra-node-info']
@@ -101,23 +101,23 @@ function rejectConflicts({ reading, given }: Counts): void {
     const item = given.get(option)
     if (!item || others.some((name) => given.has(name))) continue
     const detail = 'requires --gpus, --nodes or a number of tasks'
-    faultOf(reading, item, 'bad_value', detail)
+    addError(reading, item, 'bad_value', detail)
   }
 }
 
-function firstOf(given: OptionsByName): Ask {
+function firstOf(given: OptionsByName): ParsedOption {
   return [...given.values()][0]!
 }
 
 /** Applies the combined layout, and records all the options that contributed to it. */
-export function honourLayout(reading: Reading, given: OptionsByName, layout: Layout): void {
+export function applyLayout(reading: Reading, given: OptionsByName, layout: Layout): void {
   const { chunks, tasks, components = 1 } = layout
   const options = perCore(given, layoutOptions(chunks))
   const { cores, ...rest } = options
   const countsCores = [...given.keys()].some((name) => !/^(mem|gres|gpus)/.test(name))
   const shown: JobOptions = countsCores || (cores ?? 1) > 1 ? options : rest
   if (Object.keys(shown).length > 0) reading.options.push(shown)
-  const from = (...names: readonly string[]): Ask | undefined =>
+  const from = (...names: readonly string[]): ParsedOption | undefined =>
     [...given].find(([name]) => names.includes(name.split(' ')[0]!))?.[1]
   const cells = [
     'ntasks',
@@ -132,7 +132,7 @@ export function honourLayout(reading: Reading, given: OptionsByName, layout: Lay
     'sockets-per-node',
     'gpus-per-task',
   ]
-  const sources: readonly (readonly [keyof JobOptions, Ask | undefined])[] = [
+  const sources: readonly (readonly [keyof JobOptions, ParsedOption | undefined])[] = [
     ['chunks', from('nodes', ...cells) ?? firstOf(given)],
     ['cores', from(...cells)],
     ['memoryMib', from('mem', 'mem-per-cpu', 'mem-per-gpu')],
@@ -141,7 +141,7 @@ export function honourLayout(reading: Reading, given: OptionsByName, layout: Lay
   ]
   for (const [key, item] of sources) {
     if (item && (shown[key] !== undefined || (shown.chunks && key !== 'memoryMibPerCore'))) {
-      cameFrom(reading, key, item)
+      recordSource(reading, key, item)
     }
   }
   for (const item of given.values()) {
@@ -193,7 +193,7 @@ function count({ reading, given }: Counts, name: string): number | undefined {
   const value = countIn(item.value, nodesMax)
   if (value === undefined) {
     const form = `a number from 1 to ${nodesMax}`
-    faultOf(reading, item, 'bad_value', `expected ${form}, got '${item.value}'`)
+    addError(reading, item, 'bad_value', `expected ${form}, got '${item.value}'`)
   }
   return value
 }
@@ -207,7 +207,7 @@ function nodesOf(counts: Counts): number | undefined {
   const max = match?.[3] ? Number(match[3]) * (match[4] === '' ? 1 : 1_024) : least
   if (least >= 1 && least <= nodesMax && (max >= least || match![3] === '')) return least
   const detail = `expected a number of nodes such as 4 or 2-4, got '${item.value}'`
-  faultOf(counts.reading, item, 'bad_value', detail)
+  addError(counts.reading, item, 'bad_value', detail)
   return undefined
 }
 
@@ -219,7 +219,7 @@ function nodesByGpus(
   if (!total || !perNode) return undefined
   if (total % perNode === 0) return total / perNode
   const detail = `expected a multiple of the ${perNode} GPUs per node, got '${total}'`
-  faultOf(reading, given.get('gpus')!, 'bad_value', detail)
+  addError(reading, given.get('gpus')!, 'bad_value', detail)
   return undefined
 }
 
@@ -237,7 +237,7 @@ function extraInfo(counts: Counts): number {
     const value = part === '*' ? 1 : countIn(part.split('-')[0]!, 1_024)
     if (value === undefined || parts.length > 3) {
       const detail = `expected sockets:cores:threads such as 2:10, got '${item.value}'`
-      faultOf(counts.reading, item, 'bad_value', detail)
+      addError(counts.reading, item, 'bad_value', detail)
       return 1
     }
     product *= value
@@ -285,14 +285,14 @@ function gpuPart(part: string): { model: string; count: number } | undefined {
   return { model: match[1] ?? match[4] ?? '', count }
 }
 
-function gpuList(reading: Reading, item: Ask, parts: readonly string[]): number | undefined {
+function gpuList(reading: Reading, item: ParsedOption, parts: readonly string[]): number | undefined {
   let sum = 0
   const models = new Set<string>()
   for (const part of parts) {
     const read = gpuPart(part)
     if (!read) {
       const detail = `expected a number such as 2, got '${item.value}'`
-      faultOf(reading, item, 'bad_value', detail)
+      addError(reading, item, 'bad_value', detail)
       return undefined
     }
     if (read.model !== '') models.add(read.model)
@@ -302,7 +302,7 @@ function gpuList(reading: Reading, item: Ask, parts: readonly string[]): number 
   if (models.size > 1) unsupported(reading, item, 'multiple GPU types are not supported')
   if (gpuModel !== undefined) {
     reading.options.push({ gpuModel })
-    cameFrom(reading, 'gpuModel', item)
+    recordSource(reading, 'gpuModel', item)
   }
   return sum
 }
@@ -316,7 +316,7 @@ function gresGpus({ reading, given }: Counts): number | undefined {
     const match = /^(?:gres[:/])?gpu(?::(.*))?$/i.exec(part)
     if (match) gpus.push(match[1] ?? '1')
     else if (!part.endsWith(':0')) {
-      local(reading, item, part)
+      rejectLocal(reading, item, part)
     }
   }
   return gpus.length === 0 ? undefined : gpuList(reading, item, gpus)
@@ -349,7 +349,7 @@ function tasksOf(
   if (tasks * gpus.perTask !== gpus.total) {
     const each = `${tasks} x ${gpus.perTask}`
     const detail = `expected the total GPUs of all tasks (${each}), got '${gpus.total}'`
-    faultOf(counts.reading, counts.given.get('gpus')!, 'bad_value', detail)
+    addError(counts.reading, counts.given.get('gpus')!, 'bad_value', detail)
   }
   return { tasks, gpus }
 }

@@ -13,7 +13,7 @@ import {
   type BadValue,
   type JobOptions,
 } from '../options/job-options.ts'
-import { mailUser, noAddress, notTold, slurmMailOptions } from '../options/mail-events.ts'
+import { mailUser, noAddress, unsupportedMailEvent, slurmMailOptions } from '../options/mail-events.ts'
 import { readFirstQueue, readPath, readSlurmTime, readVariables } from '../options/quantities.ts'
 import { entry } from '../options/reading.ts'
 
@@ -147,7 +147,7 @@ const ignoredOptions: Readonly<Record<string, string>> = {
   hint: placement,
   'ignore-pbs': '#PBS lines are always ignored',
   'kill-on-invalid-dep': 'a task whose dependency can never be satisfied is always cancelled',
-  'mail-type': notTold,
+  'mail-type': unsupportedMailEvent,
   'mail-user': noAddress,
   'mem-bind': placement,
   network: 'the host configures the network',

@@ -6,33 +6,33 @@
 // about nodes are taken from the first component.
 
 import type { ChunkOption, JobOptions } from '../options/job-options.ts'
-import { joinChunks, layoutFault } from '../options/node-layout.ts'
+import { joinChunks, layoutError } from '../options/node-layout.ts'
 import { slurmMib } from '../options/quantities.ts'
 import {
-  alone,
-  faultOf,
-  honour,
+  exclusiveNode,
+  addError,
+  applyOption,
   ignore,
   lastWins,
-  local,
+  rejectLocal,
   newReading,
   noteQueues,
   noteWhole,
   overridden,
-  place,
+  describeLine,
   refuseValue,
   unknownOption,
-  unlessSaid,
+  addOverridableError,
   unsupported,
   writtenAs,
-  type Ask,
+  type ParsedOption,
   type DialectInput,
   type NodeSize,
   type OptionWord,
   type Reading,
 } from '../options/reading.ts'
 import { firstCommandLine, sbatchWords } from '../options/script-lines.ts'
-import { honourLayout, sbatchLayout } from './layout.ts'
+import { applyLayout, sbatchLayout } from './layout.ts'
 import { findLongOption, findShortOption, sbatchOptionNames, treatSbatchOption } from './options.ts'
 
 const prefix = '#SBATCH'
@@ -47,14 +47,14 @@ export function readSlurm(input: DialectInput): Reading {
     lastWins(reading, i === 0 ? [...given, ...variables, ...command] : given, adds),
   )
   const chunks: ChunkOption[] = []
-  const layout = new Map<string, Ask>()
-  const memories: (Ask | undefined)[] = []
+  const layout = new Map<string, ParsedOption>()
+  const memories: (ParsedOption | undefined)[] = []
   let isWhole = true
   /** The task count of the first component, where the script runs. */
   let tasks = 1
   components.forEach((given, i) => {
-    const own = new Map<string, Ask>()
-    let whole: Ask | undefined
+    const own = new Map<string, ParsedOption>()
+    let whole: ParsedOption | undefined
     for (const item of given) {
       if (item.name === 'exclusive') {
         if (takeExclusive(reading, item, given)) whole = item
@@ -79,17 +79,17 @@ export function readSlurm(input: DialectInput): Reading {
     }
   })
   const joined = components.length > 1 ? joinChunks(chunks) : chunks
-  const error = components.length > 1 ? layoutFault(joined) : undefined
+  const error = components.length > 1 ? layoutError(joined) : undefined
   const [first] = layout.values()
-  if (error !== undefined && first) faultOf(reading, first, 'bad_value', error)
+  if (error !== undefined && first) addError(reading, first, 'bad_value', error)
   else if (first && isWhole) {
-    honourLayout(reading, layout, { chunks: joined, tasks, components: components.length })
+    applyLayout(reading, layout, { chunks: joined, tasks, components: components.length })
   }
   return reading
 }
 
 /** Returns the options of each component. */
-function scriptComponents(reading: Reading, script: string): Ask[][] {
+function scriptComponents(reading: Reading, script: string): ParsedOption[][] {
   const components: OptionWord[][] = [[]]
   const stop = firstCommandLine(script)
   script.split('\n').forEach((text, index) => {
@@ -102,14 +102,14 @@ function scriptComponents(reading: Reading, script: string): Ask[][] {
       return
     }
     const words = sbatchWords(text.slice(prefix.length))
-    if (words === undefined) faultOf(reading, item, 'quote', 'unterminated quote')
+    if (words === undefined) addError(reading, item, 'quote', 'unterminated quote')
     else if (/^(hetjob|packjob)$/.test(words[0] ?? '')) components.push([])
     else for (const word of words) components.at(-1)!.push({ text: word, line })
   })
   return components.map((words) => readWords(reading, words).given)
 }
 
-function commandOptions(reading: Reading, args: readonly string[]): Ask[] {
+function commandOptions(reading: Reading, args: readonly string[]): ParsedOption[] {
   const words = args.map((text) => ({ text, line: 0 }))
   const { given, rest } = readWords(reading, words)
   reading.operands = rest
@@ -120,8 +120,8 @@ function commandOptions(reading: Reading, args: readonly string[]): Ask[] {
 function readWords(
   reading: Reading,
   words: readonly OptionWord[],
-): { given: Ask[]; rest: readonly string[] } {
-  const given: Ask[] = []
+): { given: ParsedOption[]; rest: readonly string[] } {
+  const given: ParsedOption[] = []
   for (let at = 0; at < words.length; at++) {
     const { text, line } = words[at]!
     if (line === 0 && !/^-./.test(text)) return { given, rest: restOf(words, at) }
@@ -135,7 +135,7 @@ function readWords(
     if (value === undefined && found.takes === '=') {
       const next = words[++at]
       if (!next) {
-        faultOf(reading, found, 'missing_value', 'missing value')
+        addError(reading, found, 'missing_value', 'missing value')
         continue
       }
       value = next.text
@@ -175,11 +175,11 @@ function longOption(reading: Reading, text: string, line: number): Found | undef
   }
   if (!('takes' in option)) {
     const candidates = option.map((one) => `--${one}`).join(', ')
-    faultOf(reading, item, 'unknown_option', `ambiguous option; could be ${candidates}`)
+    addError(reading, item, 'unknown_option', `ambiguous option; could be ${candidates}`)
     return undefined
   }
   if (option.takes === ' ' && value !== undefined) {
-    faultOf(reading, item, 'bad_value', `takes no value, got '${value}'`)
+    addError(reading, item, 'bad_value', `takes no value, got '${value}'`)
     return undefined
   }
   return { ...option, written, line, value }
@@ -190,11 +190,11 @@ function shortOption(
   reading: Reading,
   text: string,
   line: number,
-  given: Ask[],
+  given: ParsedOption[],
 ): Found | undefined {
   if (!/^-[^-]/.test(text)) {
     const detail = `expected an option such as --cpus-per-task=4, got '${text}'`
-    faultOf(reading, { line, written: line === 0 ? '' : prefix }, 'stray_word', detail)
+    addError(reading, { line, written: line === 0 ? '' : prefix }, 'stray_word', detail)
     return undefined
   }
   for (let at = 1; at < text.length; at++) {
@@ -202,7 +202,7 @@ function shortOption(
     const written = writtenAs(prefix, line, `-${letter}`)
     const option = findShortOption(letter)
     if (!option) {
-      faultOf(reading, { line, written }, 'unknown_option', 'unknown option')
+      addError(reading, { line, written }, 'unknown_option', 'unknown option')
       return undefined
     }
     const rest = text.slice(at + 1)
@@ -215,7 +215,7 @@ function shortOption(
 }
 
 /** Handles one option. Returns true if it is a layout option, which the caller must apply. */
-function handleOption(reading: Reading, item: Ask, isFirst: boolean): boolean {
+function handleOption(reading: Reading, item: ParsedOption, isFirst: boolean): boolean {
   const treated = treatSbatchOption(item.name, item.value)
   if (!treated.ok) {
     refuseValue(reading, item, treated.refusal)
@@ -225,7 +225,7 @@ function handleOption(reading: Reading, item: Ask, isFirst: boolean): boolean {
   switch (treatment.kind) {
     case 'honoured':
       if (item.name === 'partition') noteQueues(reading, item)
-      if (isFirst || isLonger(reading, treatment.options)) honour(reading, item, treatment.options)
+      if (isFirst || isLonger(reading, treatment.options)) applyOption(reading, item, treatment.options)
       else ignore(reading, item, 'the value from the first component is used')
       return false
     case 'layout':
@@ -239,12 +239,12 @@ function handleOption(reading: Reading, item: Ask, isFirst: boolean): boolean {
       return false
     case 'refused': {
       const { why, unless } = treatment
-      if (unless) unlessSaid(reading, item, { reason: 'unsupported', detail: why, unless })
+      if (unless) addOverridableError(reading, item, { reason: 'unsupported', detail: why, unless })
       else unsupported(reading, item, why)
       return false
     }
     case 'local':
-      local(reading, item)
+      rejectLocal(reading, item)
       return false
     case 'switch':
       takeSwitch(reading, item)
@@ -257,7 +257,7 @@ const ofCores = /^(ntasks-per-gpu|cpus-per-(task|gpu)|mincpus|extra-node-info)$/
 /**
  * Returns whether the options specify a core count. A single process per node gets all its threads.
  */
-function specifiesCores(given: readonly Ask[]): boolean {
+function specifiesCores(given: readonly ParsedOption[]): boolean {
   const count = (name: string): number =>
     Number(/^[0-9]+/.exec(given.findLast((item) => item.name === name)?.value ?? '')?.[0] ?? 1)
   return (
@@ -270,13 +270,13 @@ function specifiesCores(given: readonly Ask[]): boolean {
 /**
  * Returns true if the component requests entire nodes. `=user` and `=mcs` only restrict sharing.
  */
-function takeExclusive(reading: Reading, item: Ask, given: readonly Ask[]): boolean {
+function takeExclusive(reading: Reading, item: ParsedOption, given: readonly ParsedOption[]): boolean {
   const cores = item.value !== '' || specifiesCores(given)
-  return alone(reading, item, { cores }) !== undefined
+  return exclusiveNode(reading, item, { cores }) !== undefined
 }
 
 /** Sets the component's cores and memory to those of an entire node. */
-function takeNode(node: NodeSize, whole: Ask, own: Map<string, Ask>): void {
+function takeNode(node: NodeSize, whole: ParsedOption, own: Map<string, ParsedOption>): void {
   own.set('mincpus', { ...whole, name: 'mincpus', value: String(node.cores) })
   const perCore = own.get('mem-per-cpu')
   const mib = perCore && slurmMib(perCore.value)
@@ -288,7 +288,7 @@ function takeNode(node: NodeSize, whole: Ask, own: Map<string, Ask>): void {
 }
 
 /** Expands `--mem=0` to all memory of a node. */
-function allMemory(reading: Reading, item: Ask): Ask {
+function allMemory(reading: Reading, item: ParsedOption): ParsedOption {
   const { node } = reading
   const isAll = /^mem(-per-[cg]pu)?$/.test(item.name) && /^0+[KMGT]?B?$/i.test(item.value)
   if (!node || !isAll) return item
@@ -304,7 +304,7 @@ function isLonger(reading: Reading, { walltimeSeconds }: JobOptions): boolean {
   return walltimeSeconds !== undefined && walltimeSeconds > (longest ?? 0)
 }
 
-function takeSwitch(reading: Reading, item: Ask): void {
+function takeSwitch(reading: Reading, item: ParsedOption): void {
   if (item.line > 0) {
     const refused = item.name === 'wrap' || item.name === 'test-only'
     if (refused) {
@@ -343,7 +343,7 @@ function takeSwitch(reading: Reading, item: Ask): void {
  * --mem, --mem-per-cpu and --mem-per-gpu are mutually exclusive, regardless of their source. The
  * exception is an environment variable, which an explicit option overrides.
  */
-function onlyOneMemory(reading: Reading, given: Map<string, Ask>, variables: readonly Ask[]): void {
+function onlyOneMemory(reading: Reading, given: Map<string, ParsedOption>, variables: readonly ParsedOption[]): void {
   const all = ['mem', 'mem-per-cpu', 'mem-per-gpu'].flatMap((name) => given.get(name) ?? [])
   const written = all.filter((item) => !variables.includes(item))
   const [first, ...others] = written.length > 0 ? written : all
@@ -351,13 +351,13 @@ function onlyOneMemory(reading: Reading, given: Map<string, Ask>, variables: rea
     unsupported(
       reading,
       item,
-      `mutually exclusive with ${first!.written} (${place(first!)}); use only one of them`,
+      `mutually exclusive with ${first!.written} (${describeLine(first!)}); use only one of them`,
     )
   }
   if (written.length === 0) return
   for (const item of all) {
     if (written.includes(item)) continue
     given.delete(item.name)
-    ignore(reading, item, `${first!.written} (${place(first!)}) overrides it`)
+    ignore(reading, item, `${first!.written} (${describeLine(first!)}) overrides it`)
   }
 }

@@ -2,7 +2,7 @@
 
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { openBooks, walkBook } from '../../../cli/accounting/open-ledgers.ts'
+import { openLedgers, walkLedger } from '../../../cli/accounting/open-ledgers.ts'
 import type { Context as Command } from '../../../cli/base/command.ts'
 import { assert, suite } from '../../harness.ts'
 import { credits, say, start } from '../../protocol/rules/ledger/sites.ts'
@@ -29,10 +29,10 @@ t('an export that changes between verification and reading is refused', async (c
   const folder = ctx.tmp()
   const { a } = threeSites()
   await exported(folder, a)
-  const { books } = await openBooks(reader(), [folder])
+  const { books } = await openLedgers(reader(), [folder])
   const [book] = books
   assert.equal([books.length, book?.site, book?.entries], [1, 'a.example', 24])
-  const { members } = await walkBook(reader(), book!, () => undefined)
+  const { members } = await walkLedger(reader(), book!, () => undefined)
   assert.equal(
     [...members].toSorted((x, y) => (x < y ? -1 : 1)),
     ['a.example', 'b.example', 'c.example'],
@@ -45,12 +45,12 @@ t('an export that changes between verification and reading is refused', async (c
   bytes[at] = bytes[at] === 'A'.charCodeAt(0) ? 'B'.charCodeAt(0) : 'A'.charCodeAt(0)
   writeFileSync(file, bytes)
   await assert.rejects(
-    walkBook(reader(), book!, () => undefined),
+    walkLedger(reader(), book!, () => undefined),
     /was changed while it was read/,
   )
   rmSync(file)
   await assert.rejects(
-    walkBook(reader(), book!, () => undefined),
+    walkLedger(reader(), book!, () => undefined),
     /give an export that was not pr/,
   )
 })
@@ -65,7 +65,7 @@ t('of two exports of one site the longer is read', async (ctx) => {
     [before, after],
     [after, before],
   ]) {
-    const { books } = await openBooks(reader(), folders)
+    const { books } = await openLedgers(reader(), folders)
     assert.equal(
       books.map(({ entries, name }) => [entries, name]),
       [[25, join(after, 'a.example')]],

@@ -4,7 +4,7 @@
 import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import * as ed from '@noble/ed25519'
-import { isQuickYes, isSigned } from '../../../cli/verify/signature-check.ts'
+import { passesFastCheck, isSigned } from '../../../cli/verify/signature-check.ts'
 import type { Signed } from '../../../protocol/accounting/verify/signature-batch.ts'
 import { fromHex, keyPairFromSeed, sha256, sign, verify } from '../../../protocol/base/crypto.ts'
 import { assert, suite } from '../../harness.ts'
@@ -16,7 +16,7 @@ const { n: order } = ed.Point.CURVE()
 function checked(all: readonly Signed[]): void {
   const expected = all.map((one) => verify(one.publicKey, one.message, one.signature))
   assert.equal(all.map(isSigned), expected)
-  assert.equal(all.map(isQuickYes), expected)
+  assert.equal(all.map(passesFastCheck), expected)
 }
 
 function signedBy(name: string, text: string): Signed {

@@ -11,7 +11,7 @@ import * as run from '../../../protocol/rules/jobs/run.ts'
 import * as unreturned from '../../../protocol/rules/jobs/unreturned.ts'
 import * as wishes from '../../../protocol/rules/jobs/constraints.ts'
 import * as membership from '../../../protocol/rules/ledger/membership.ts'
-import { bookShapes } from '../../../protocol/rules/ledger/snapshot.ts'
+import { snapshotShapes } from '../../../protocol/rules/ledger/snapshot.ts'
 import * as announce from '../../../protocol/rules/market/announce.ts'
 import * as bid from '../../../protocol/rules/market/bid.ts'
 import * as contract from '../../../protocol/rules/market/contract.ts'
@@ -131,7 +131,7 @@ function forms({ variants = {} }: AnyShape): (string | false)[] {
 /** Records of the tables in a snapshot, without comments: LEDGER explains them. */
 function bookRows(): string[][] {
   const place = { comments: new Map<string, string>(), inComments: '' }
-  return [...bookShapes].flatMap(([name, described]) => {
+  return [...snapshotShapes].flatMap(([name, described]) => {
     const { fields = {}, variants = {} } = described as AnyShape
     return [
       ...rowsOf(fields, { ...place, shown: `${name}.` }),
@@ -156,10 +156,10 @@ export function formatsPage(): string {
     '## Offer', 'A note of kind `offer`, signed by the site\'s statement key.',
     fieldsOf(offer.offerShape),
     '## Call', 'A note of kind `announce`, signed likewise.', fieldsOf(announce.announcementShape),
-    '## Bid and refusal', 'Notes of these kinds, signed likewise.', ...forms(bid.answerShape),
+    '## Bid and refusal', 'Notes of these kinds, signed likewise.', ...forms(bid.bidResponseShape),
     '## Joining', 'The token has at most 8 KiB.', fieldsOf(membership.joinTokenShape),
     'The newcomer sends:', fieldsOf(membership.joinRequestShape),
-    'The sponsor answers:', fieldsOf(membership.joinAnswerShape),
+    'The sponsor answers:', fieldsOf(membership.joinResponseShape),
     '## Messages',
     'A message is one object with its `kind`, of at most 4 MiB. Unknown keys are passed over in ' +
       'its records, too; not in `document`, whose hash is on the ledger. Notes are ' +

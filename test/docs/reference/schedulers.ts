@@ -3,7 +3,7 @@
 
 import type { Flavor } from '../../../cli/compat/batch/about.ts'
 import { lsfOptions } from '../../../protocol/scripts/lsf/script.ts'
-import { gridEngineWords } from '../../../protocol/scripts/grid-engine/script.ts'
+import { gridEngineArgCounts } from '../../../protocol/scripts/grid-engine/script.ts'
 import type { Dialect } from '../../../protocol/rules/jobs/job.ts'
 import { pbsLetters } from '../../../protocol/scripts/pbs/script.ts'
 import { sbatchOptionNames } from '../../../protocol/scripts/slurm/options.ts'
@@ -119,7 +119,7 @@ export const schedulers: Readonly<Record<Dialect, Scheduler>> = {
   },
   grid_engine: {
     title: 'Grid Engine', prefix: '#$', flavour: 'grid_engine',
-    options: dashed(Object.keys(gridEngineWords)),
+    options: dashed(Object.keys(gridEngineArgCounts)),
     reads: 'Read as Grid Engine 8.1.9 does: in the first column, on any line of the script, cut ' +
       'at its first `#`. A word that belongs to no option is an error, and from its first quote ' +
       'on the rest of a line is one word. Of an option the last counts. Memory is that of a ' +

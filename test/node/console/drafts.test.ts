@@ -4,24 +4,24 @@ import { spawnSync } from 'node:child_process'
 import { submitCommand } from '../../../node/console/page/submit/as-command.ts'
 import { itemsOf, placed } from '../../../node/console/page/submit/dropped.ts'
 import {
-  answerIn,
-  withAnswer,
-  withoutAnswers,
+  promptValue,
+  withPromptValue,
+  withoutPromptValues,
 } from '../../../node/console/page/submit/prompt-values.ts'
 import {
   startText,
   submitLabel,
-  understoodText,
+  draftSummary,
 } from '../../../node/console/page/submit/submit-text.ts'
 import { readDraft, type Draft } from '../../../node/views/jobs/job-draft.ts'
-import { alteredIn, jobAgain } from '../../../node/views/jobs/resubmission.ts'
+import { alteredIn, resubmissionDraft } from '../../../node/views/jobs/resubmission.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
 import { shaped } from '../../../protocol/base/shape.ts'
 import type { Microcredits } from '../../../protocol/base/units.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import { jobDocumentShape } from '../../../protocol/rules/jobs/job.ts'
 import { changeShape } from '../../../protocol/rules/jobs/request.ts'
-import { asksOf } from '../../../protocol/scripts/site-templates.ts'
+import { promptsOf } from '../../../protocol/scripts/site-templates.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('drafts of the console')
@@ -110,14 +110,14 @@ t('an earlier job comes back as its script and what was said beside it', () => {
   const budget = 5_500_000n as Microcredits
   const altered = alteredIn({ ...changed.value, budget, deadline_ms: 0 })
   const wished = { ...document.value, budget: 1n as Microcredits, ...altered }
-  const again = jobAgain(wished, read(script).job)
+  const again = resubmissionDraft(wished, read(script).job)
   assert.equal([again.script, again.args, again.leftOut], [script, "'x y'", undefined])
   const second = read(again.script, again).job
   assert.equal([second?.document, second?.wishes], [first, wishes])
   assert.equal(again.options, options)
 
   const timed = '#!/bin/sh\n#SBATCH --begin=16:00\n./a\n'
-  const late = jobAgain(
+  const late = resubmissionDraft(
     {
       ...wished,
       script: timed,
@@ -165,7 +165,7 @@ t('what it may cost, in the words of the page', () => {
   )
   const { job, ...rest } = read('#!/bin/sh\n#SBATCH -c 2 --mem=1G -t 2:00:00\n')
   assert.equal(
-    understoodText({ ...rest, job: job!, prices: { ...prices, tasks: 8 } }),
+    draftSummary({ ...rest, job: job!, prices: { ...prices, tasks: 8 } }),
     'Understood as a Slurm script: 8 tasks, each with 2 cores, 1 GiB for at most 2h.',
   )
 })
@@ -251,11 +251,11 @@ t('a job as a command comes to gridnode as it was written', () => {
 })
 
 t('answers to a template are variables and options like others', () => {
-  const [cores, model] = asksOf('#!/bin/sh\n#GRID-ASK cores "?"\n#GRID-ASK MODEL "?"\n')
-  const said = withAnswer(withAnswer({ env: 'A=1\nMODEL=x' }, cores!, '4'), model!, 'a=b $(id)')
+  const [cores, model] = promptsOf('#!/bin/sh\n#GRID-ASK cores "?"\n#GRID-ASK MODEL "?"\n')
+  const said = withPromptValue(withPromptValue({ env: 'A=1\nMODEL=x' }, cores!, '4'), model!, 'a=b $(id)')
   assert.equal(said, { env: 'A=1\nMODEL=a=b $(id)', cores: '4' })
-  assert.equal([answerIn(said, cores!), answerIn(said, model!)], ['4', 'a=b $(id)'])
-  assert.equal(withoutAnswers(said, [cores!, model!]), { env: 'A=1', cores: '' })
+  assert.equal([promptValue(said, cores!), promptValue(said, model!)], ['4', 'a=b $(id)'])
+  assert.equal(withoutPromptValues(said, [cores!, model!]), { env: 'A=1', cores: '' })
   const { asks, wrong } = read('#!/bin/sh\n#GRID-ASK cores "?" 1 1-4\n', {
     options: [{ name: 'cores', value: '5' }],
   })

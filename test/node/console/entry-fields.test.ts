@@ -1,7 +1,7 @@
 // What the console says of the fields of an entry of the ledger.
 
 import { fieldsOf, valueText } from '../../../node/console/page/accounting/entry-fields.ts'
-import { says } from '../../../node/console/page/accounting/entry-summary.ts'
+import { entrySummary } from '../../../node/console/page/accounting/entry-summary.ts'
 import type { LedgerEntryRow } from '../../../node/http/api/ledger.ts'
 import { assert, suite } from '../../harness.ts'
 
@@ -24,12 +24,12 @@ t('keys are listed one by one, and a list that is empty is left out', () => {
     ['root', one],
     ['key for the ledger', other],
   ])
-  assert.equal(says({ ...genesis, kind: 'another' }), 'root 1e831e83 · key for the ledger 9a4c9a4c')
+  assert.equal(entrySummary({ ...genesis, kind: 'another' }), 'root 1e831e83 · key for the ledger 9a4c9a4c')
 })
 
 t('prices are credits, and what is listed has words in place of braces', () => {
   assert.equal(
-    says(entry('tariff', { task: '0', gib_hour: '20000', core_hour: '36000000' })),
+    entrySummary(entry('tariff', { task: '0', gib_hour: '20000', core_hour: '36000000' })),
     '36.00 cr a core-hour, 0.02 cr a GiB-hour, 0.00 cr a task',
   )
   assert.equal(valueText('final', 1), 'yes, the last for this hold')
@@ -44,7 +44,7 @@ t('prices are credits, and what is listed has words in place of braces', () => {
 
 t('a list says in words what an entry comes to', () => {
   const text = (kind: string, body: LedgerEntryRow['body']): string =>
-    says({ ...entry(kind, body), to: 'b' })
+    entrySummary({ ...entry(kind, body), to: 'b' })
   assert.equal(
     text('accept', { hold: one, usage: other, amount: '20000', final: 1 }),
     '0.02 cr for hold 1e831e83',

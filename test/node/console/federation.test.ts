@@ -6,8 +6,8 @@ import {
   debtText,
   federationRows,
   limitUse,
-  roomText,
-  troubleText,
+  capacityText,
+  problemText,
 } from '../../../node/console/page/sites/federation-rows.ts'
 import type { OfferRow, PeerRow } from '../../../node/http/api/jobs.ts'
 import type { LedgerSummary } from '../../../node/http/api/ledger.ts'
@@ -58,9 +58,9 @@ t('each site has a row with its link, its offer, its account and its payments', 
       { site: 'c', traded: 0n, coresFree: undefined, asks: undefined },
     ],
   )
-  assert.equal(rows.map(roomText), ['1,104 free', 'no link'])
+  assert.equal(rows.map(capacityText), ['1,104 free', 'no link'])
   assert.equal(rows.map(debtText), ['we owe 88.60', ''])
-  assert.equal(rows.map(troubleText), [
+  assert.equal(rows.map(problemText), [
     '',
     'Not heard for 2h1m. Does its node run, and is its port 7700 open?',
   ])

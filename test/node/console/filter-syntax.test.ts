@@ -1,12 +1,12 @@
 // What the search for jobs understands, and what menus make of it.
 
-import { readWords, states, withWord } from '../../../node/console/page/jobs/filter-syntax.ts'
+import { parseFilter, states, withFilterValue } from '../../../node/console/page/jobs/filter-syntax.ts'
 import { jobStates } from '../../../node/http/api/jobs.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('words for jobs')
 
-const asked = (text: string): object => readWords(text).asked
+const asked = (text: string): object => parseFilter(text).asked
 
 t('words with a field are parameters, and the rest is part of a name', () => {
   assert.equal(asked('state:failed site:birch -name:test*'), {
@@ -30,19 +30,19 @@ t('words with a field are parameters, and the rest is part of a name', () => {
 })
 
 t('a state that there is not is no question to the site', () => {
-  assert.equal(readWords('state:broken x'), {
+  assert.equal(parseFilter('state:broken x'), {
     asked: { like: 'x' },
     wrong: `state: expected ${states.join(', ')}`,
   })
-  assert.equal(readWords('state:a').asked, { state: 'auctioning,active' })
+  assert.equal(parseFilter('state:a').asked, { state: 'auctioning,active' })
 })
 
 t('a menu changes its own word alone', () => {
   assert.equal(
     [
-      withWord('x state:failed -state:done', 'state', 'held'),
-      withWord('state:held', 'state', ''),
-      withWord('name:"a b" y', 'project', 'p q'),
+      withFilterValue('x state:failed -state:done', 'state', 'held'),
+      withFilterValue('state:held', 'state', ''),
+      withFilterValue('name:"a b" y', 'project', 'p q'),
     ],
     ['x -state:done state:held', '', 'name:"a b" y project:"p q"'],
   )

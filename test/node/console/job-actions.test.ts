@@ -2,16 +2,16 @@
 
 import type { webcrypto } from 'node:crypto'
 import { alter } from '../../../cli/commands/alter.ts'
-import { filterOptions, verbOptions } from '../../../cli/jobs/control-command.ts'
+import { filterOptions, controlOptions } from '../../../cli/jobs/control-command.ts'
 import { invoiceCommand, reportCommand } from '../../../node/console/page/accounting/commands.ts'
-import { ordersFor, signals } from '../../../node/console/page/jobs/available-actions.ts'
+import { actionsFor, signals } from '../../../node/console/page/jobs/available-actions.ts'
 import { changes, readChange } from '../../../node/console/page/jobs/changes.ts'
 import { jobCommand } from '../../../node/console/page/jobs/commands.ts'
-import { listCommand, readWords } from '../../../node/console/page/jobs/filter-syntax.ts'
+import { listCommand, parseFilter } from '../../../node/console/page/jobs/filter-syntax.ts'
 import { memoryText } from '../../../node/console/page/jobs/memory-text.ts'
 import { movedText } from '../../../node/console/page/jobs/moved-text.ts'
-import { againQuery, isForMemory } from '../../../node/console/page/jobs/resubmit-tasks.ts'
-import { causesOf, taskWords } from '../../../node/console/page/jobs/task-text.ts'
+import { resubmitQuery, isOutOfMemory } from '../../../node/console/page/jobs/resubmit-tasks.ts'
+import { causesOf, describeTask } from '../../../node/console/page/jobs/task-text.ts'
 import { canonical, signedNote } from '../../../node/console/page/shared/notes.ts'
 import { offersCommand } from '../../../node/console/page/sites/site-text.ts'
 import type { JobDetail, JobSummary, TaskRow } from '../../../node/http/api/jobs.ts'
@@ -67,18 +67,18 @@ t('a job is offered the orders that fit it', () => {
     tasks: { ...none, ...tasks },
     ...(endedEpochMs !== undefined && { endedEpochMs }),
   })
-  assert.equal(ordersFor(job('waiting', { waiting: 4 })), ['hold', 'cancel'])
-  assert.equal(ordersFor(job('held', { waiting: 4 })), ['release', 'cancel'])
-  assert.equal(ordersFor(job('active', { running: 4 })), ['suspend', 'requeue', 'move', 'cancel'])
+  assert.equal(actionsFor(job('waiting', { waiting: 4 })), ['hold', 'cancel'])
+  assert.equal(actionsFor(job('held', { waiting: 4 })), ['release', 'cancel'])
+  assert.equal(actionsFor(job('active', { running: 4 })), ['suspend', 'requeue', 'move', 'cancel'])
   assert.equal(
-    ordersFor(job('active', { running: 1, waiting: 3 }), {
+    actionsFor(job('active', { running: 1, waiting: 3 }), {
       heldTasks: '1-3',
       taskRows: [{ task: 4, state: 'suspended', site: 'a', contract: '' }],
     }),
     ['release', 'hold', 'resume', 'requeue', 'move', 'signal', 'cancel'],
   )
-  assert.equal(ordersFor(job('done', { done: 4 }, 1)), [])
-  assert.equal(ordersFor({ ...job('waiting', { waiting: 4 }), isOthers: true }), [])
+  assert.equal(actionsFor(job('done', { done: 4 }, 1)), [])
+  assert.equal(actionsFor({ ...job('waiting', { waiting: 4 }), isOthers: true }), [])
 })
 
 t('says what a move of several jobs means before it is ordered', () => {
@@ -100,7 +100,7 @@ t('says what a move of several jobs means before it is ordered', () => {
 t('a browser can change what the command line can change, and send its signals', async () => {
   assert.equal(signals.toSorted(), signalNames.toSorted())
   const options = Object.keys(alter.options ?? {}).filter(
-    (name) => !(name in verbOptions) && !(name in filterOptions),
+    (name) => !(name in controlOptions) && !(name in filterOptions),
   )
   assert.equal(changes.map(({ option }) => option).toSorted(), options.toSorted())
 
@@ -129,7 +129,7 @@ t('a browser can change what the command line can change, and send its signals',
 
 t('each page names the command that shows the same', () => {
   const list = (kind: string, words: string, user = 'ada'): string | undefined =>
-    listCommand({ kind, asked: readWords(words).asked, user })
+    listCommand({ kind, asked: parseFilter(words).asked, user })
   assert.equal(
     [list('', ''), list('open', 'a b'), list('failed', 's?', '')],
     [
@@ -230,10 +230,10 @@ t('what was killed for its memory is handed in again with as much as it takes', 
     detail,
     memoryBytesPeak: mib * 2 ** 20,
   })
-  assert.ok(isForMemory(row(13, 0)))
-  assert.ok(!isForMemory({ state: 'failed', detail: 'exit code 3' }))
+  assert.ok(isOutOfMemory(row(13, 0)))
+  assert.ok(!isOutOfMemory({ state: 'failed', detail: 'exit code 3' }))
   assert.equal(
-    [taskWords(row(13, 2_048), 2_048), taskWords(row(13, 0), 512)],
+    [describeTask(row(13, 2_048), 2_048), describeTask(row(13, 0), 512)],
     [
       'killed for its memory: it took 2 GiB, and had asked for 2 GiB',
       'killed for its memory: had asked for 512 MiB',
@@ -242,7 +242,7 @@ t('what was killed for its memory is handed in again with as much as it takes', 
   const job = { job: '3f2a', memoryMib: 64, tasks: { total: 9 } } as unknown as JobDetail
   const rows = [row(3, 64), row(4, 230), row(7, 0)]
   assert.equal(
-    [againQuery(job, rows, true), againQuery(job, rows, false)],
+    [resubmitQuery(job, rows, true), resubmitQuery(job, rows, false)],
     [
       { again: '3f2a', tasks: '3-4,7', memory: '512MiB' },
       { again: '3f2a', tasks: '3-4,7', memory: '' },
@@ -251,7 +251,7 @@ t('what was killed for its memory is handed in again with as much as it takes', 
   const other: TaskRow = { task: 9, state: 'failed', site: 'b', contract: '', exitCode: 3 }
   assert.equal(causesOf([other, ...rows]), '3 killed for their memory, 1 exit code 3')
   const one = { ...job, memoryMib: 2_048, tasks: { ...job.tasks, total: 1 } }
-  assert.equal(againQuery(one, [row(0, 1_900)], true), {
+  assert.equal(resubmitQuery(one, [row(0, 1_900)], true), {
     again: '3f2a',
     tasks: '',
     memory: '4096MiB',

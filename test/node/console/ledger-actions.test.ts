@@ -5,14 +5,14 @@ import { draftShape } from '../../../node/api/endpoints/operator-schema.ts'
 import {
   lastSettled,
   limitText,
-  questionText,
+  pendingItemText,
   waitsForUs,
 } from '../../../node/console/page/accounting/account-text.ts'
 import {
-  accountOrders,
-  orderFor,
+  accountActions,
+  ledgerActionFor,
   readFields,
-  type LedgerOrder,
+  type LedgerAction,
 } from '../../../node/console/page/accounting/ledger-actions.ts'
 import { usedOfOurs, usedOfTheirs } from '../../../node/console/page/shared/limits.ts'
 import type { LedgerEntryRow, OpenRow } from '../../../node/http/api/ledger.ts'
@@ -39,7 +39,7 @@ const claim: OpenRow = {
 }
 
 /** With what the fields offer, and words where they offer nothing. */
-function asks(order: LedgerOrder | undefined): unknown {
+function asks(order: LedgerAction | undefined): unknown {
   assert.ok(order)
   const typed = Object.fromEntries(
     order!.fields.map(({ name, kind, value = 'words' }) => [
@@ -56,7 +56,7 @@ function asks(order: LedgerOrder | undefined): unknown {
 }
 
 t('each command that the node names has a button, which asks for the same', () => {
-  const of = (todo: string, row = claim): unknown => asks(orderFor(row, todo))
+  const of = (todo: string, row = claim): unknown => asks(ledgerActionFor(row, todo))
   assert.equal(of(`accept ${id}`), { verb: 'accept', hold: id, amount: '400000' })
   // Contested is what was not reported.
   assert.equal(of(`dispute ${id} --contest AMOUNT --reason TEXT`), {
@@ -72,8 +72,8 @@ t('each command that the node names has a button, which asks for the same', () =
   assert.equal(of(`resolve ${id} --ruling FILE`), { verb: 'ruling', hold: id, note: 'words' })
   assert.equal(of(`settle --agree ${id}`), { verb: 'settle_agree', settle: id })
   assert.equal(of(`forgive ${id} AMOUNT`), { verb: 'forgive_claim', hold: id, amount: '400000' })
-  assert.equal(orderFor(claim, 'close birch'), undefined)
-  assert.equal(orderFor(claim, `accept ${id}`)!.title, 'Accept 0.40 cr')
+  assert.equal(ledgerActionFor(claim, 'close birch'), undefined)
+  assert.equal(ledgerActionFor(claim, `accept ${id}`)!.title, 'Accept 0.40 cr')
 })
 
 const pair = {
@@ -88,11 +88,11 @@ const pair = {
 }
 
 t('an account is settled by whom owes, and a debt can be forgiven', () => {
-  assert.equal(accountOrders(pair).map(asks), [
+  assert.equal(accountActions(pair).map(asks), [
     { verb: 'settle', site: 'birch', payer: 'us', amount: '88600000', reference: 'words' },
     { verb: 'credit', site: 'birch', limit: '5000000' },
   ])
-  const [settle, , forgive] = accountOrders({ ...pair, balance: '1500000' }).map(asks)
+  const [settle, , forgive] = accountActions({ ...pair, balance: '1500000' }).map(asks)
   assert.equal(
     [settle, forgive],
     [
@@ -100,7 +100,7 @@ t('an account is settled by whom owes, and a debt can be forgiven', () => {
       { verb: 'forgive_balance', site: 'birch', amount: '1500000', reference: 'words' },
     ],
   )
-  const { fields } = accountOrders(pair)[0]!
+  const { fields } = accountActions(pair)[0]!
   assert.match(readFields(fields, { payer: 'us', amount: '1,5' }).wrong!, /such as 100 or 0.5/)
   assert.match(readFields(fields, { payer: 'us', amount: '1', reference: ' ' }).wrong!, /its name/)
 })
@@ -131,7 +131,7 @@ t('says what waits for this site, and how much of a limit is used', () => {
   const theirs: OpenRow = { ...claim, role: 'host', todo: [`resolve ${id} --offer AMOUNT`] }
   const silent: OpenRow = { ...theirs, todo: [`resolve ${id} --clause`] }
   assert.equal([claim, payment, theirs, silent].map(waitsForUs), [true, true, false, true])
-  assert.equal([claim, payment, silent].map(questionText), [
+  assert.equal([claim, payment, silent].map(pendingItemText), [
     'birch claims 0.40 cr',
     'birch says: alder paid 0.50 cr (reference: bank 17)',
     'birch has not answered a claim of 0.40 cr',

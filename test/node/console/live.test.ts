@@ -1,6 +1,6 @@
 // What goes on in a page by itself: questions only while it is seen.
 
-import { ageMaxMs, restMs, whileSeen } from '../../../node/console/page/shared/while-visible.ts'
+import { ageMaxMs, restMs, whileVisible } from '../../../node/console/page/shared/while-visible.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('live pages')
@@ -52,7 +52,7 @@ t('a hidden page gives its connection back, and asks again once it is seen', asy
   const turns = async (): Promise<void> => {
     await new Promise((resolve) => setImmediate(resolve))
   }
-  const answer = whileSeen(page, ask)
+  const answer = whileVisible(page, ask)
   await turns()
   assert.equal(asked.length, 0)
   turn('visible')
@@ -69,7 +69,7 @@ t('a hidden page gives its connection back, and asks again once it is seen', asy
   assert.equal(await answer, 'news')
 
   const stop = new AbortController()
-  const left = whileSeen(page, ask, stop.signal).catch(() => 'left')
+  const left = whileVisible(page, ask, stop.signal).catch(() => 'left')
   await turns()
   stop.abort()
   assert.equal([await left, asked.length], ['left', 3])

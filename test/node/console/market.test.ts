@@ -2,7 +2,7 @@
 // as a table and as a file.
 
 import {
-  apart,
+  spreadLabels,
   chartShape,
   roundUp,
   shortNames,
@@ -90,9 +90,9 @@ t('calls are counted of ten, and where none was decided there is nothing', () =>
 
 t('names at the ends of lines do not lie on one another, and stay within the picture', () => {
   const bounds = { least: 10, most: 160 }
-  assert.equal(apart([50, 50, 20], bounds), [50, 67, 20])
-  assert.equal(apart([160, 160, 159], bounds), [143, 160, 126])
-  assert.equal(apart([], bounds), [])
+  assert.equal(spreadLabels([50, 50, 20], bounds), [50, 67, 20])
+  assert.equal(spreadLabels([160, 160, 159], bounds), [143, 160, 126])
+  assert.equal(spreadLabels([], bounds), [])
   assert.equal(shortNames(['alder.example', 'arboretum.example'], 8), ['alder', 'arboret…'])
   assert.equal(shortNames(['hpc.a.example', 'hpc.b.example'], 13), [
     'hpc.a.example',

@@ -5,7 +5,7 @@ import { stepsFrom } from '../../../node/console/page/jobs/failed-steps.ts'
 import { finderOf, foundMax } from '../../../node/console/page/jobs/log/log-find.ts'
 import {
   endOf,
-  keptBytesMax,
+  bufferBytesMax,
   linesIn,
   noText,
   startOf,
@@ -14,8 +14,8 @@ import {
   type LogText,
 } from '../../../node/console/page/jobs/log/log-text.ts'
 import { policyRows } from '../../../node/console/page/jobs/policies.ts'
-import { endWords } from '../../../node/console/page/jobs/task-text.ts'
-import { answerOf } from '../../../node/console/page/jobs/why-text.ts'
+import { endNotification } from '../../../node/console/page/jobs/task-text.ts'
+import { describeRound } from '../../../node/console/page/jobs/why-text.ts'
 import type { JobDetail, JobSummary, WhyRow } from '../../../node/http/api/jobs.ts'
 import { assert, suite } from '../../harness.ts'
 
@@ -61,12 +61,12 @@ t('of a long output the page keeps 5 MB, and either end comes back', () => {
   let log = withNewer(noText, from, piece.subarray(50))
   assert.equal(startOf(log) % 100, 0, 'it begins with a whole line')
   for (let at = 25 * piece.length; at < size; at += piece.length) log = withNewer(log, at, piece)
-  assert.ok(endOf(log) === size && endOf(log) - startOf(log) <= keptBytesMax)
+  assert.ok(endOf(log) === size && endOf(log) - startOf(log) <= bufferBytesMax)
   while (startOf(log) > 0) {
     const to = startOf(log)
     const begin = Math.max(0, to - piece.length)
     log = withOlder(log, begin, bytesOf(line.repeat((to - begin) / 100)))
-    assert.ok(startOf(log) < to && endOf(log) - startOf(log) <= keptBytesMax)
+    assert.ok(startOf(log) < to && endOf(log) - startOf(log) <= bufferBytesMax)
   }
   const end = endOf(log)
   assert.ok(end < size, 'the newest text made room')
@@ -110,8 +110,8 @@ t('says in a line how a job has ended', () => {
     note: 'exit code 3',
     tasks: { total: 1_000, failed: 3 },
   } as JobSummary
-  assert.equal(endWords(job), { title: 'sweep: 3 of 1,000 tasks failed', body: 'exit code 3' })
-  assert.equal(endWords({ ...job, name: '', state: 'done', note: 'all tasks are over' }), {
+  assert.equal(endNotification(job), { title: 'sweep: 3 of 1,000 tasks failed', body: 'exit code 3' })
+  assert.equal(endNotification({ ...job, name: '', state: 'done', note: 'all tasks are over' }), {
     title: '3f2a: done',
     body: '',
   })
@@ -138,12 +138,12 @@ t('says why the best site got its tasks, and who got the others', () => {
     ],
   }
   assert.equal(
-    answerOf(round),
+    describeRound(round),
     'alder got 7 of 19 tasks, all that it had room for: it costs ' +
       'nothing. birch got the other 12, for at most 6.00 cr each.',
   )
   assert.equal(
-    answerOf({ ...round, rows: round.rows.slice(0, 1) }),
+    describeRound({ ...round, rows: round.rows.slice(0, 1) }),
     'birch got all 12 tasks: it ' +
       'was the only one that made an offer, for at most 6.00 cr each.',
   )
@@ -154,7 +154,7 @@ t('says why the best site got its tasks, and who got the others', () => {
     ),
   }
   assert.equal(
-    answerOf(equal, 4),
+    describeRound(equal, 4),
     'birch got 4 of the first 8 tasks, all that it had room for: ' +
       'both bids were equal, for at most 3.00 cr each. cedar got the other 4, for at most 3.00 cr ' +
       'each. 4 more tasks followed when slots were free.',

@@ -1,13 +1,13 @@
 // Where the search of the console leads.
 
-import { placeOf } from '../../../node/console/page/shared/search-target.ts'
+import { searchTarget } from '../../../node/console/page/shared/search-target.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('going to a place by its name')
 
 t('pages, ids of jobs, sites, and else names of jobs', () => {
   const pages = ['jobs', 'submit', 'sites', 'money']
-  const to = (typed: string): string => placeOf(typed, pages).path
+  const to = (typed: string): string => searchTarget(typed, pages).path
   assert.equal(['Money', 'site', '3db7', 'birch.example', 'sweep'].map(to), [
     'money',
     'sites',
@@ -15,7 +15,7 @@ t('pages, ids of jobs, sites, and else names of jobs', () => {
     'sites/birch.example',
     'jobs',
   ])
-  assert.equal(placeOf('Sweep', pages).like, 'Sweep')
-  assert.equal(placeOf('site', ['site', 'sites']).path, 'site', 'an administrator has both')
-  assert.equal(placeOf('birch', ['sites', 'ledger']).path, 'sites/birch', 'auditors have no jobs')
+  assert.equal(searchTarget('Sweep', pages).like, 'Sweep')
+  assert.equal(searchTarget('site', ['site', 'sites']).path, 'site', 'an administrator has both')
+  assert.equal(searchTarget('birch', ['sites', 'ledger']).path, 'sites/birch', 'auditors have no jobs')
 })

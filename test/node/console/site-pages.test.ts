@@ -2,18 +2,18 @@
 // there was today.
 
 import { clockText } from '../../../node/console/page/shared/format.ts'
-import { actsCsv, queueCsv } from '../../../node/console/page/sites/site-files.ts'
+import { adminLogCsv, queueCsv } from '../../../node/console/page/sites/site-files.ts'
 import {
-  drainWords,
-  goesWhen,
-  membersWords,
+  describeDrain,
+  describeStart,
+  describeMembers,
   pointsText,
-  promisesText,
-  queueWords,
-  reloadWords,
+  reliabilityText,
+  describeQueue,
+  describeReload,
   secondsText,
-  stateWord,
-  todayWords,
+  unavailableReason,
+  describeToday,
   versionOf,
 } from '../../../node/console/page/sites/site-text.ts'
 import type { OfferRow } from '../../../node/http/api/jobs.ts'
@@ -24,20 +24,20 @@ const t = suite('pages of a site')
 t('how a site has kept its word', () => {
   const row = { site: 'b', standing: 502, tasks: 12, accepted: '12400000', refused: '0' }
   assert.equal(
-    promisesText(row),
+    reliabilityText(row),
     'Lately it ran 12 tasks for this site, for 12.40 cr, as agreed. ' +
       'That gives it 502 of 1000 for keeping its word; a stranger has 500.',
   )
-  assert.match(promisesText({ ...row, refused: '300000' }), 'after 0.30 cr was taken off')
-  assert.match(promisesText({ ...row, standing: 0 }), 'proof that it lied')
-  assert.match(promisesText({ ...row, standing: 500, tasks: 0 }), 'accounts were compared since')
+  assert.match(reliabilityText({ ...row, refused: '300000' }), 'after 0.30 cr was taken off')
+  assert.match(reliabilityText({ ...row, standing: 0 }), 'proof that it lied')
+  assert.match(reliabilityText({ ...row, standing: 500, tasks: 0 }), 'accounts were compared since')
 })
 
 t('a drain says in numbers what it means', () => {
   const lastEndEpochMs = 1_790_000_000_000
   const none = { site: 'a', running: 0, queued: 0, waiting: 0 }
   assert.equal(
-    drainWords({ ...none, running: 108, queued: 1, waiting: 1_214, lastEndEpochMs }).slice(0, 3),
+    describeDrain({ ...none, running: 108, queued: 1, waiting: 1_214, lastEndEpochMs }).slice(0, 3),
     [
       `108 tasks go on, the last until ${clockText(lastEndEpochMs)} at the latest.`,
       "1 task in the scheduler's queue goes on, too.",
@@ -45,17 +45,17 @@ t('a drain says in numbers what it means', () => {
     ],
   )
   assert.equal(
-    drainWords({ ...none, running: 1, lastEndEpochMs })[0],
+    describeDrain({ ...none, running: 1, lastEndEpochMs })[0],
     `1 task goes on, until ${clockText(lastEndEpochMs)} at the latest.`,
   )
-  assert.equal(drainWords(none).length, 2)
-  assert.equal(drainWords(none)[0], 'No task runs here.')
+  assert.equal(describeDrain(none).length, 2)
+  assert.equal(describeDrain(none)[0], 'No task runs here.')
 })
 
 t('a reload names what counts now, and what counts later', () => {
-  assert.equal(reloadWords({ live: [], restart: [] }), 'Nothing has changed in the config.')
+  assert.equal(describeReload({ live: [], restart: [] }), 'Nothing has changed in the config.')
   assert.equal(
-    reloadWords({ live: ['tariff.task'], restart: ['api.socket_mode'] }),
+    describeReload({ live: ['tariff.task'], restart: ['api.socket_mode'] }),
     'Counts now: tariff.task. Counts when the node is started again: api.socket_mode.',
   )
 })
@@ -64,7 +64,7 @@ t('a site that has guests later is not drained', () => {
   const row = { own: false, up: true, coresPerTaskMax: 0 } as OfferRow
   const from = 1_790_000_000_000
   assert.equal(
-    [row, { ...row, guestsFromEpochMs: from }, { ...row, coresPerTaskMax: 1 }].map(stateWord),
+    [row, { ...row, guestsFromEpochMs: from }, { ...row, coresPerTaskMax: 1 }].map(unavailableReason),
     ['drained', `from ${clockText(from)}`, undefined],
   )
 })
@@ -80,14 +80,14 @@ t('the members page says who runs another version', () => {
     { site: 'd', version: '0.2.0' },
   ]
   assert.equal(
-    membersWords('0.3.0', [same, away]),
+    describeMembers('0.3.0', [same, away]),
     'This site and 2 others are members. All of them run gridnode 0.3.0.',
   )
   assert.equal(
-    membersWords('0.3.0', [old]),
+    describeMembers('0.3.0', [old]),
     'This site and one other are members. This site runs gridnode 0.3.0, d 0.2.0.',
   )
-  assert.equal(membersWords(undefined, [old, old]), 'This site and 2 others are members.')
+  assert.equal(describeMembers(undefined, [old, old]), 'This site and 2 others are members.')
 })
 
 t('today is counted from midnight, UTC, and says so', () => {
@@ -101,7 +101,7 @@ t('today is counted from midnight, UTC, and says so', () => {
     tasksWaiting: 0,
     schedulerSeconds: 0,
   }
-  const words = todayWords(today)
+  const words = describeToday(today)
   assert.ok(
     words.startsWith('(since 00:00 UTC') &&
       words.endsWith(
@@ -110,14 +110,14 @@ t('today is counted from midnight, UTC, and says so', () => {
       ),
     words,
   )
-  assert.ok(todayWords({ ...today, tasksLost: 0 }).endsWith('388 for others'))
+  assert.ok(describeToday({ ...today, tasksLost: 0 }).endsWith('388 for others'))
   assert.equal([0, 0.31, 12.2].map(secondsText), ['0.1\u00a0s', '0.3\u00a0s', '13\u00a0s'])
 })
 
 t('the queue says when a job goes, and what its points are made of', () => {
   const opensEpochMs = 1_790_000_000_000
   const row = { job: 'a', name: '', user: 'ada', tasks: 1, note: 'no site can run it', queue: 'q' }
-  assert.equal([row, { ...row, opensEpochMs }].map(goesWhen), [
+  assert.equal([row, { ...row, opensEpochMs }].map(describeStart), [
     'no site can run it',
     `${clockText(opensEpochMs)}, when queue q opens`,
   ])
@@ -126,7 +126,7 @@ t('the queue says when a job goes, and what its points are made of', () => {
       { jobs: 0, rows: [] },
       { jobs: 1, rows: [row] },
       { jobs: 9, rows: [row, { ...row, opensEpochMs }] },
-    ].map(queueWords),
+    ].map(describeQueue),
     [
       'No job waits for a place.',
       '1 job waits with 1 task.',
@@ -155,12 +155,12 @@ t('the queue says when a job goes, and what its points are made of', () => {
     }),
     '50 (wish)',
   )
-  assert.equal(goesWhen({ ...row, note: 'waiting for an auction' }), 'waiting for an auction')
+  assert.equal(describeStart({ ...row, note: 'waiting for an auction' }), 'waiting for an auction')
 })
 
 t('acts and the queue are files, too', () => {
   assert.equal(
-    actsCsv([
+    adminLogCsv([
       { epochMs: 0, who: 'ada', what: 'drain', entry: 7 },
       { epochMs: 0, who: '=b', what: 'undrain' },
     ])

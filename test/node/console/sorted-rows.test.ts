@@ -1,6 +1,6 @@
 // Tables of the console in the order that their reader asks for, and as files.
 
-import { actSorts, actsPage } from '../../../node/api/admin-log.ts'
+import { adminLogSorts, adminLogPage } from '../../../node/api/admin-log.ts'
 import { millionths } from '../../../node/console/page/shared/format.ts'
 import { rowsCsv, sortedRows, type Valued } from '../../../node/console/page/shared/sorted-rows.ts'
 import { assert, suite } from '../../harness.ts'
@@ -52,12 +52,12 @@ t('acts are sorted as a whole, and then cut into pages', () => {
     (text, epochMs) =>
       [String(epochMs), { epochMs, who: text.split(' ')[0], what: text.split(' ')[1] }] as const,
   )
-  const page = (sort: (typeof actSorts)[number], skip = 0, limit = 9): string =>
-    actsPage(new Map([['acts', new Map(acts)]]), { sort, skip, limit })
+  const page = (sort: (typeof adminLogSorts)[number], skip = 0, limit = 9): string =>
+    adminLogPage(new Map([['acts', new Map(acts)]]), { sort, skip, limit })
       .rows.map(({ epochMs }) => epochMs)
       .join('')
   assert.equal(
-    actSorts.map((sort) => page(sort)),
+    adminLogSorts.map((sort) => page(sort)),
     ['3210', '0123', '3120', '2031', '3021', '1230'],
   )
   assert.equal(page('who', 1, 2), '12')

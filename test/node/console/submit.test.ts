@@ -1,6 +1,6 @@
 // What the page hands in: what is written now, and once.
 
-import { isOf, understood, type DraftText } from '../../../node/console/page/submit/parsed-draft.ts'
+import { isOf, parseDraft, type DraftText } from '../../../node/console/page/submit/parsed-draft.ts'
 import { sendOnce } from '../../../node/console/page/submit/send-once.ts'
 import type { DraftResponse } from '../../../node/http/api/drafts.ts'
 import { assert, suite } from '../../harness.ts'
@@ -51,7 +51,7 @@ t('an answer is for the text that was asked about, and a site away is asked agai
   const stop = new AbortController()
   const way = { signal: stop.signal, isAnswer, pauseMs: 1 }
   let asked = 0
-  const read = await understood(of, {
+  const read = await parseDraft(of, {
     ...way,
     ask: async () => {
       if (++asked < 3) throw new Error('connection lost')
@@ -63,8 +63,8 @@ t('an answer is for the text that was asked about, and a site away is asked agai
   for (const part of [{ script: '#!/bin/bash\n' }, { args: 'x' }, { options: { cores: '2' } }]) {
     assert.ok(!isOf(read, { ...of, ...part }), JSON.stringify(part))
   }
-  const refused = await understood(of, { ...way, ask: () => Promise.reject(new Error('site: no')) })
+  const refused = await parseDraft(of, { ...way, ask: () => Promise.reject(new Error('site: no')) })
   assert.equal(refused?.draft.faults, [{ line: 0, words: 'site: no' }])
   stop.abort()
-  assert.equal(await understood(of, { ...way, ask: async () => answer }), undefined)
+  assert.equal(await parseDraft(of, { ...way, ask: async () => answer }), undefined)
 })

@@ -1,11 +1,11 @@
 // Files on their way from a browser to the site: what is there already, what cannot be read, and
 // what becomes of a lost connection.
 
-import { leavingOut } from '../../../node/console/page/submit/dropped.ts'
+import { skipping } from '../../../node/console/page/submit/dropped.ts'
 import { readAll } from '../../../node/console/page/submit/read-files.ts'
-import { keepTrying } from '../../../node/console/page/submit/retry.ts'
-import { aheadText } from '../../../node/console/page/submit/submit-text.ts'
-import { lookAhead, type Ahead } from '../../../node/console/page/submit/upload-check.ts'
+import { withRetry } from '../../../node/console/page/submit/retry.ts'
+import { uploadText } from '../../../node/console/page/submit/submit-text.ts'
+import { checkUpload, type UploadCheck } from '../../../node/console/page/submit/upload-check.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('bringing files')
@@ -26,8 +26,8 @@ t('what the site has, and what cannot be read, is known before anything is sent'
   await readAll([files[0]!], (_, read) => {
     if (!(read instanceof Error)) there = read.chunks[0]!.hash
   })
-  const told: Ahead[] = []
-  const unreadable = await lookAhead(files, {
+  const told: UploadCheck[] = []
+  const unreadable = await checkUpload(files, {
     signal: new AbortController().signal,
     tell: (ahead) => told.push(ahead),
     missing: async (hashes) => hashes.filter((hash) => hash !== there),
@@ -36,12 +36,12 @@ t('what the site has, and what cannot be read, is known before anything is sent'
     [unreadable, told.at(-1)],
     [['gone'], { readBytes: 22, hereBytes: 10, isOver: true }],
   )
-  const left = leavingOut({ files, directories: [], leftOut: [] }, unreadable, 'no')
+  const left = skipping({ files, directories: [], leftOut: [] }, unreadable, 'no')
   assert.equal([left.files.length, left.leftOut], [4, [{ path: 'gone', why: 'no' }]])
   await readAll([{ ...files[0]!, path: 'another name' }], () => {})
   assert.equal(opened, 4, 'each is read once')
   assert.equal(
-    [aheadText(4, 13, told.at(-1)!), aheadText(1, 10, told.at(-1)!), aheadText(2, 44, told[0]!)],
+    [uploadText(4, 13, told.at(-1)!), uploadText(1, 10, told.at(-1)!), uploadText(2, 44, told[0]!)],
     [
       '4 files, 13 B; 10 B are there already',
       '1 file, 10 B, all there already',
@@ -54,7 +54,7 @@ t('a lost connection is waited for, and a refusal is not', async () => {
   const waits: number[] = []
   let tries = 0
   const trying = (lasting: number, words: string) =>
-    keepTrying(
+    withRetry(
       async () => {
         if (++tries <= lasting) throw new Error(words)
         return tries

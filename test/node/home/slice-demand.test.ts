@@ -1,6 +1,6 @@
 // What a home asks of a project's authority.
 
-import { wantedFor } from '../../../node/home/slice-demand.ts'
+import { sliceDemand } from '../../../node/home/slice-demand.ts'
 import { clock } from '../../../node/system/clock.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { rangesSize } from '../../../protocol/base/ranges.ts'
@@ -23,7 +23,7 @@ t('[SLICE-1] a home wants what its dearest waiting task may cost', async () => {
   const climate = { people: [], of: 'site-b.example' as SiteName }
   const people = { people: new Map(), projects: new Map([['climate', climate]]) }
   const [world, home] = federation(2, [{ people }])
-  const wanted = (): Promise<bigint> => wantedFor(home!.name, home!.tables, 'climate')
+  const wanted = (): Promise<bigint> => sliceDemand(home!.name, home!.tables, 'climate')
   assert.equal(await wanted(), 0n)
   const nonces = Array.from({ length: 250 }, (_, at) => at.toString(16).padStart(32, '0'))
   home!.self = { ...home!.self, jobsOpenMax: 1_000 }
@@ -63,7 +63,7 @@ t('[SLICE-2] after a wish that was not granted the next cheaper task is asked fo
     )
   }
   const wanted = (asked?: bigint): Promise<bigint> =>
-    wantedFor(home!.name, home!.tables, 'climate', asked)
+    sliceDemand(home!.name, home!.tables, 'climate', asked)
   assert.equal(
     [await wanted(), await wanted(121_000n), await wanted(61_000n)],
     [121_000n, 61_000n, 0n],
@@ -86,7 +86,7 @@ t('[SLICE-1] no money is wanted for tasks that wait for something else', async (
   const climate = { people: [], of: 'site-b.example' as SiteName }
   const people = { people: new Map(), projects: new Map([['climate', climate]]) }
   const [world, home] = federation(2, [{ people }])
-  const wanted = (): Promise<bigint> => wantedFor(home!.name, home!.tables, 'climate')
+  const wanted = (): Promise<bigint> => sliceDemand(home!.name, home!.tables, 'climate')
   const submit = (change: Parameters<typeof jobWith>[0]): void =>
     submitJob(world, home!, jobWith({ project: 'climate', inputs: '', inputs_bytes: 0, ...change }))
   submit({ place: 'home', cores: 8, tasks: '1-20', array: 1 })
@@ -134,5 +134,5 @@ t('[SLICE-1] money is wanted for the rest of a job whose first tasks have used i
   })
   submitJob(world, home!, job)
   assert.equal(rangesSize(view(home!).get('jobs', job.id)!.waiting), 1)
-  assert.equal(await wantedFor(home!.name, home!.tables, 'climate'), cap)
+  assert.equal(await sliceDemand(home!.name, home!.tables, 'climate'), cap)
 })

@@ -5,8 +5,8 @@ import { spawnSync } from 'node:child_process'
 import { chmodSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { helpPages } from '../../../cli/help-pages.ts'
-import { questionLine, readAnswer } from '../../../node/host/bidder-protocol.ts'
-import { openBidder, whyNotRun } from '../../../node/host/bidder.ts'
+import { encodeBidderRequest, parseBidderResponse } from '../../../node/host/bidder-protocol.ts'
+import { openBidder, checkProgram } from '../../../node/host/bidder.ts'
 import type { LoopEvent } from '../../../node/loop/loop.ts'
 import { createLogger } from '../../../node/system/logger.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
@@ -137,7 +137,7 @@ t('the program of the manual works, and its lines are those of today', async (ct
     heard.map((one, at) => (one === day[at] ? one : night[at])),
   )
   const [shown = ''] = /^ {2}\{"id":7,"kind":"call"[^]*?\}$/m.exec(manual)!
-  assert.equal(shown.replaceAll(/\n? +/g, ''), questionLine(7, about).trim())
+  assert.equal(shown.replaceAll(/\n? +/g, ''), encodeBidderRequest(7, about).trim())
 })
 
 t('so does the one in the shell, where there is jq', async (ctx) => {
@@ -186,17 +186,17 @@ t('what cannot be started is said, and no question waits for it', async (ctx) =>
   bidder.ask('one', about)
   await eventually(() => heard.length === 1)
   assert.equal(heard, ['one nothing it cannot be started'])
-  assert.match(whyNotRun('/nowhere/bid')!, /can be run, got "\/nowhere\/bid"$/)
-  assert.equal([whyNotRun(''), whyNotRun('/bin/sh')], [undefined, undefined])
+  assert.match(checkProgram('/nowhere/bid')!, /can be run, got "\/nowhere\/bid"$/)
+  assert.equal([checkProgram(''), checkProgram('/bin/sh')], [undefined, undefined])
   const loose = program(ctx, 'cat')
   chmodSync(loose, 0o757)
-  assert.match(whyNotRun(loose)!, 'market.bidder: everybody may change ')
+  assert.match(checkProgram(loose)!, 'market.bidder: everybody may change ')
 })
 
 t('[BIDDER-1] answers', () => {
-  const read = (line: string): unknown => readAnswer(line)
+  const read = (line: string): unknown => parseBidderResponse(line)
   const why = (line: string): string => {
-    const { answer } = readAnswer(line)
+    const { answer } = parseBidderResponse(line)
     return answer.kind === 'nothing' ? answer.why : assert.fail(`${line} was taken`)
   }
   const price = (factorPermille: number) => ({ id: 7, answer: { kind: 'price', factorPermille } })

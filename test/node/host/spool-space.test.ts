@@ -1,6 +1,6 @@
 // The spool gives its room back: what nobody keeps goes, what a record stands for stays.
 
-import { releaseOrphans, spoolRoom } from '../../../node/host/spool-space.ts'
+import { releaseOrphans, openSpoolSpace } from '../../../node/host/spool-space.ts'
 import { openChunkStore, type ChunkStore } from '../../../node/staging/chunk-store.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
@@ -24,11 +24,11 @@ t('chunks that nobody keeps make room once the spool is half full', async (ctx) 
   const kept = await put(chunks, 1, 16 * 1024)
   await chunks.retain('job-0123456789ab', [kept])
   await put(chunks, 2, 30 * 1024)
-  const busy = spoolRoom({ directory, bytesMax, chunks })
+  const busy = openSpoolSpace({ directory, bytesMax, chunks })
   assert.equal(await busy.bytesFree(), bytesMax - 46 * 1024, 'within the grace nothing goes')
   now += 10_000
   assert.equal(await busy.bytesFree(), bytesMax - 46 * 1024, 'not looked through at every question')
-  const later = spoolRoom({ directory, bytesMax, chunks })
+  const later = openSpoolSpace({ directory, bytesMax, chunks })
   assert.equal(await later.bytesFree(), bytesMax - 16 * 1024)
   assert.ok(await chunks.has(kept))
 })
@@ -46,7 +46,7 @@ t('chunks that nobody keeps make room on a disk that is smaller than the bound',
   now += 10_000
   const reserve = 64 * 1024 * 1024
   const diskBytesFree = async (): Promise<number> => reserve + 40 * 1024 - chunks.usage().bytes
-  const room = spoolRoom({ directory, bytesMax: 2 ** 40, chunks, diskBytesFree })
+  const room = openSpoolSpace({ directory, bytesMax: 2 ** 40, chunks, diskBytesFree })
   assert.equal(await room.bytesFree(), 40 * 1024)
 })
 

@@ -2,7 +2,7 @@
 // signed them, are begun once, and hold a bounded amount.
 
 import { existsSync } from 'node:fs'
-import { openTaskDoor, taskMark } from '../../../node/host/task-access.ts'
+import { openTaskAccess, taskRequestPrefix } from '../../../node/host/task-access.ts'
 import type { Loop } from '../../../node/loop/loop.ts'
 import type { Workspace } from '../../../node/staging/workspace.ts'
 import { clock } from '../../../node/system/clock.ts'
@@ -40,7 +40,7 @@ function open(ctx: Context) {
     ],
     ['hostTasks', table(({ tranche }) => [taskKey(tranche, 0), { state: 'running' }])],
   ])
-  const door = openTaskDoor({
+  const door = openTaskAccess({
     loop: { tables } as Loop,
     workspace: {} as Workspace,
     driver: {
@@ -95,7 +95,7 @@ async function ask(
   note: string,
   offset = 0,
 ): Promise<Readonly<Record<string, unknown>>> {
-  const text = taskMark + encode({ kind: 'exec', tranche, task: 0, note, offset })
+  const text = taskRequestPrefix + encode({ kind: 'exec', tranche, task: 0, note, offset })
   const answer = decode(await door.answer(home, text), { bytesMax: 2 ** 20 })
   return assert.accepted(answer) as Readonly<Record<string, unknown>>
 }

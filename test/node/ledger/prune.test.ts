@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { directoryFiles } from '../../../cli/verify/log-files.ts'
 import { verifyLogs } from '../../../cli/verify/verify.ts'
 import { openLiveLog } from '../../../node/ledger/live-log.ts'
-import { dropEntries, examinePrune, type PruneConstraint } from '../../../node/ledger/prune.ts'
+import { dropEntries, examinePrune, type PruneOptions } from '../../../node/ledger/prune.ts'
 import { exportLedger } from '../../../node/store/ledger-export.ts'
 import { openSnapshotFiles, type SnapshotFiles } from '../../../node/store/snapshot-files.ts'
 import { applyWrites } from '../../../protocol/base/tables.ts'
@@ -36,7 +36,7 @@ interface World {
   readonly snapshots: SnapshotFiles
   readonly folder: string
   readonly mirrors: readonly string[]
-  readonly wish: PruneConstraint
+  readonly wish: PruneOptions
   exported(name: string): Promise<string>
 }
 
@@ -97,7 +97,7 @@ t('what may go is told with the sites that it concerns, in whole bundles', async
 t('each thing that is missing keeps the entries', async (ctx) => {
   const { own, snapshots, folder, mirrors, wish } = await world(ctx)
   const store = readingStore(own)
-  const refused = (change: Partial<PruneConstraint>, why: RegExp): Promise<unknown> =>
+  const refused = (change: Partial<PruneOptions>, why: RegExp): Promise<unknown> =>
     assert.rejects(examinePrune(store, snapshots, { ...wish, ...change }), why)
   await refused({ below: 255 }, /bundles of 256/)
   await refused({ below: 1_000_000 }, /expected an index/)

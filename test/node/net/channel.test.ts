@@ -2,7 +2,7 @@
 
 import { once } from 'node:events'
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net'
-import { openChannel, openChannelDoor, ticketBytes } from '../../../node/net/channel.ts'
+import { openChannel, openChannelListener, ticketBytes } from '../../../node/net/channel.ts'
 import { netBounds, type NetBounds } from '../../../node/net/limits.ts'
 import { openReadingPipe } from '../../../node/net/socket-pipe.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
@@ -20,7 +20,7 @@ async function openPort(ctx: Context, bounds: NetBounds = netBounds) {
       socket.destroy()
     })
   })
-  const door = openChannelDoor(bounds)
+  const door = openChannelListener(bounds)
   assert.equal(door.offer(), undefined)
   server.listen(0, '127.0.0.1')
   await once(server, 'listening')

@@ -3,7 +3,7 @@
 
 import type { Connection } from '@libp2p/interface'
 import { multiaddr } from '@multiformats/multiaddr'
-import { toldAddresses } from '../../../node/net/addresses.ts'
+import { advertisedAddresses } from '../../../node/net/addresses.ts'
 import { openDialer, type Dial } from '../../../node/net/dial.ts'
 import { netBounds } from '../../../node/net/limits.ts'
 import { codeOf } from '../../../node/system/failure.ts'
@@ -128,7 +128,7 @@ t('who gives up while waiting leaves the place to the next', async () => {
 
 t('public addresses are told first, private ones too, loopback only alone', () => {
   const told = (...hosts: string[]): string[] =>
-    toldAddresses(hosts.map((host) => `/ip${host.includes(':') ? 6 : 4}/${host}/tcp/7700`)).map(
+    advertisedAddresses(hosts.map((host) => `/ip${host.includes(':') ? 6 : 4}/${host}/tcp/7700`)).map(
       (one) => one.split('/')[2]!,
     )
   assert.equal(told('127.0.0.1', '10.1.2.3', '::1', '198.18.0.1', 'fd00::7', '3fff::1'), [
@@ -138,7 +138,7 @@ t('public addresses are told first, private ones too, loopback only alone', () =
     'fd00::7',
   ])
   assert.equal(told('127.0.0.1', '::1'), ['127.0.0.1', '::1'])
-  assert.equal(toldAddresses(['/ip4/127.0.0.1/tcp/1', '/dns4/a.example/tcp/1']), [
+  assert.equal(advertisedAddresses(['/ip4/127.0.0.1/tcp/1', '/dns4/a.example/tcp/1']), [
     '/dns4/a.example/tcp/1',
   ])
 })

@@ -23,8 +23,8 @@ import { draft } from '../../../protocol/base/tables.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { isMember } from '../../../protocol/rules/ledger/ledger.ts'
 import {
-  encodeJoinAnswer,
-  readJoinAnswer,
+  encodeJoinResponse,
+  readJoinResponse,
   type JoinResponse,
 } from '../../../protocol/rules/ledger/membership.ts'
 import { ledgerHead } from '../../../protocol/rules/ledger/tables.ts'
@@ -232,15 +232,15 @@ t('join believes nothing that does not verify', async (ctx) => {
   const foreign = await newSite(ctx, 'site-y.example')
   let foreignAnswer: JoinResponse | undefined
   other.meddle = (answer) => {
-    foreignAnswer = assert.accepted(readJoinAnswer(answer))
+    foreignAnswer = assert.accepted(readJoinResponse(answer))
     return answer
   }
   await join_(foreign, other.invite())
   const directory = await newSite(ctx, 'site-b.example')
   const lie = (change: (answer: JoinResponse) => Partial<JoinResponse>): void => {
     sponsor.meddle = (answer) => {
-      const told = assert.accepted(readJoinAnswer(answer))
-      return encodeJoinAnswer({ ...told, ...change(told) })
+      const told = assert.accepted(readJoinResponse(answer))
+      return encodeJoinResponse({ ...told, ...change(told) })
     }
   }
   const lies: readonly (readonly [(answer: JoinResponse) => Partial<JoinResponse>, RegExp])[] = [

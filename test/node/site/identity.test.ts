@@ -15,8 +15,8 @@ import { join } from 'node:path'
 import {
   keyPath,
   keyUses,
-  makeKey,
-  makeKeys,
+  generateKey,
+  generateKeys,
   readKey,
   readKeys,
   runningKeyUses,
@@ -31,7 +31,7 @@ t('makes one key a use, each private, and reads the same back', (ctx) => {
   const directory = ctx.tmp()
   const umask = process.umask(0)
   ctx.after(() => process.umask(umask))
-  const keys = makeKeys(directory)
+  const keys = generateKeys(directory)
   assert.equal(new Set(keyUses.map((use) => toHex(keys[use].publicKey))).size, 5)
   for (const use of keyUses) {
     const path = keyPath(directory, use)
@@ -50,22 +50,22 @@ t('has mode 0600 under any umask', (ctx) => {
   const path = join(ctx.tmp(), 'a.key')
   const umask = process.umask(0o777)
   ctx.after(() => process.umask(umask))
-  makeKey(path)
+  generateKey(path)
   assert.equal(statSync(path).mode & 0o777, 0o600)
 })
 
 t('never overwrites', (ctx) => {
   const path = join(ctx.tmp(), 'a.key')
-  const made = makeKey(path)
-  assert.throws(() => makeKey(path), /already; a key is never overwritten/)
+  const made = generateKey(path)
+  assert.throws(() => generateKey(path), /already; a key is never overwritten/)
   assert.equal(readKey(path), made)
   writeFileSync(path, '')
-  assert.throws(() => makeKey(path), /already/)
+  assert.throws(() => generateKey(path), /already/)
 })
 
 t('refuses a key that others can read or write', (ctx) => {
   const path = join(ctx.tmp(), 'a.key')
-  makeKey(path)
+  generateKey(path)
   for (const mode of [0o640, 0o604, 0o620, 0o602, 0o610, 0o601, 0o644, 0o777]) {
     chmodSync(path, mode)
     const error = assert.throws(() => readKey(path), /expected mode 0600, got 0\d+: others may/)
@@ -78,7 +78,7 @@ t('refuses a key that others can read or write', (ctx) => {
 t('refuses a key of another owner', (ctx) => {
   if (process.getuid?.() !== 0) ctx.skip('only root can give a file away')
   const path = join(ctx.tmp(), 'a.key')
-  makeKey(path)
+  generateKey(path)
   chownSync(path, 12_345, 12_345)
   assert.throws(() => readKey(path), /expected it to belong to user 0, .* to 12345; chown 0/)
 })

@@ -17,7 +17,7 @@ import {
   type ChunkStore,
   type ChunkStoreOptions,
 } from '../../../node/staging/chunk-store.ts'
-import { keepChunk, readChunk, touchChunk } from '../../../node/staging/small-chunks.ts'
+import { writeChunk, readChunk, touchChunk } from '../../../node/staging/small-chunks.ts'
 import { writeError } from '../../../node/staging/staging-error.ts'
 import { codeOf } from '../../../node/system/failure.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
@@ -222,7 +222,7 @@ t('a small chunk is counted once, whoever writes it', async (ctx) => {
   store.keepSmallBy({
     async keep(request) {
       kept++
-      return isAway ? undefined : keepChunk(request)
+      return isAway ? undefined : writeChunk(request)
     },
     touch: async (request) => (isAway ? undefined : touchChunk(request)),
     read: async (request) => (isAway ? undefined : readChunk(request)),
@@ -242,7 +242,7 @@ t('a small chunk is counted once, whoever writes it', async (ctx) => {
   await assert.rejects(put(store, randomBytes(95)), /is full/)
   const again = await open(directory)
   again.keepSmallBy({
-    keep: async (request) => keepChunk(request),
+    keep: async (request) => writeChunk(request),
     touch: async (request) => touchChunk(request),
     read: async (request) => readChunk(request),
   })

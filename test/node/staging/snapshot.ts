@@ -17,8 +17,8 @@ import { walkTree } from '../../../node/staging/walk.ts'
 import { codeOf } from '../../../node/system/failure.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
 import {
-  faultTexts,
-  pathFault,
+  pathErrorTexts,
+  pathErrorOf,
   withoutAttributes,
   type Manifest,
 } from '../../../protocol/rules/jobs/manifest.ts'
@@ -69,8 +69,8 @@ async function addInput(
 ): Promise<void> {
   const source = resolve(options.base, input.from)
   const to = input.to ?? placeOf(source, options.base)
-  const fault = to === '' ? undefined : pathFault(to)
-  if (fault) return builder.problem({ path: to, reason: 'name', problem: faultTexts[fault] })
+  const fault = to === '' ? undefined : pathErrorOf(to)
+  if (fault) return builder.problem({ path: to, reason: 'name', problem: pathErrorTexts[fault] })
   try {
     await using named = await openNamed(source)
     const stats = await named.stat()

@@ -13,7 +13,7 @@ import {
 } from 'node:fs'
 import { userInfo } from 'node:os'
 import { join } from 'node:path'
-import { loginBehind } from '../../../node/users/login-proof.ts'
+import { readLoginProof } from '../../../node/users/login-proof.ts'
 import { isSshSigned } from '../../../node/users/ssh-proof.ts'
 import { assert, suite } from '../../harness.ts'
 
@@ -26,7 +26,7 @@ t('[NAME-2] is proven by a plain file that only its owner can write to, once', a
   writeFileSync(plain, 'mine', { mode: 0o644 })
   writeFileSync(path, 'mine', { mode: 0o644 })
   const { username: user, uid: account } = userInfo()
-  const found = await loginBehind(path)
+  const found = await readLoginProof(path)
   assert.equal(found, { ok: true, value: { user, account, text: 'mine' } })
   assert.ok(!existsSync(path), 'it is gone, and proves nothing again')
   const tries: readonly (readonly [string, () => void])[] = [
@@ -46,7 +46,7 @@ t('[NAME-2] is proven by a plain file that only its owner can write to, once', a
   ]
   for (const [why, make] of tries) {
     make()
-    const refused = await loginBehind(path)
+    const refused = await readLoginProof(path)
     assert.ok(!refused.ok, why)
     assert.match(refused.refusal, why)
   }
@@ -54,7 +54,7 @@ t('[NAME-2] is proven by a plain file that only its owner can write to, once', a
   const other = join(folder, 'other')
   writeFileSync(other, 'mine', { mode: 0o644 })
   chownSync(other, 65_534, 65_534)
-  const hidden = await loginBehind(other)
+  const hidden = await readLoginProof(other)
   assert.ok(!hidden.ok)
   assert.match(hidden.refusal, 'this disk hides owners. Use an SSH key')
 })

@@ -7,7 +7,7 @@ import {
   reportOf,
   restOf,
   type MonthOfUsage,
-  type ReportQuestion,
+  type ReportQuery,
 } from '../../../protocol/accounting/report.ts'
 import { assert, suite } from '../../harness.ts'
 import { always, fc } from '../../property.ts'
@@ -15,7 +15,7 @@ import { must } from '../rules/ledger/sites.ts'
 
 const t = suite('report')
 
-const asked: ReportQuestion = {
+const asked: ReportQuery = {
   us: 'a',
   scope: 'own',
   from: '2026-01',
@@ -41,7 +41,7 @@ function used(change: Partial<MonthOfUsage>): MonthOfUsage {
   }
 }
 
-function rowsOf(records: readonly MonthOfUsage[], change: Partial<ReportQuestion> = {}) {
+function rowsOf(records: readonly MonthOfUsage[], change: Partial<ReportQuery> = {}) {
   return must(reportOf(records, { ...asked, ...change })).rows.map(({ of, tasks, amount }) => [
     ...of,
     tasks,
@@ -145,7 +145,7 @@ t('own, others and here are told apart, and filters are exact', () => {
     used({ home: 'b', site: 'a', user: '', amount: 4n }),
     used({ month: '2025-12', amount: 8n }),
   ]
-  const sum = (change: Partial<ReportQuestion>): bigint =>
+  const sum = (change: Partial<ReportQuery>): bigint =>
     must(reportOf(records, { ...asked, ...change })).total.amount
   assert.equal(sum({ scope: 'own' }), 3n)
   assert.equal(sum({ scope: 'others' }), 4n)

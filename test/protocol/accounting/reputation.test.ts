@@ -5,10 +5,10 @@ import {
   outcomesOf,
   unpaidOutcomes,
   type HoldOutcome,
-  type How,
+  type OutcomeKind,
 } from '../../../protocol/accounting/hold-outcomes.ts'
 import {
-  entriesToldMax,
+  reputationEntriesMax,
   openScore,
   type Reputation,
 } from '../../../protocol/accounting/reputation.ts'
@@ -165,7 +165,7 @@ const observer = site('observer.example')
 
 function outcome(
   counterparty: string,
-  how: How,
+  how: OutcomeKind,
   value: bigint,
   more: Partial<HoldOutcome> = {},
 ): HoldOutcome {
@@ -288,14 +288,14 @@ t('what is about others, or by the subject about itself, is passed over', () => 
 })
 
 t('the newest entries are told, the others counted', () => {
-  const many = Array.from({ length: 3 * entriesToldMax }, (_, index) =>
+  const many = Array.from({ length: 3 * reputationEntriesMax }, (_, index) =>
     outcome(observer, 'delivered', 1n, { index, endedEpochMs: start - index }),
   )
   const { entries, entriesMore } = scored(many)
-  assert.equal([entries.length, entriesMore], [entriesToldMax, 2 * entriesToldMax])
+  assert.equal([entries.length, entriesMore], [reputationEntriesMax, 2 * reputationEntriesMax])
   assert.equal(
     entries.map(({ index }) => index),
-    many.slice(0, entriesToldMax).map(({ index }) => index),
+    many.slice(0, reputationEntriesMax).map(({ index }) => index),
   )
 })
 

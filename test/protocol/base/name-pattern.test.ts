@@ -1,6 +1,6 @@
 // Names of jobs against patterns.
 
-import { likeName } from '../../../protocol/base/name-pattern.ts'
+import { matchesNamePattern } from '../../../protocol/base/name-pattern.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('name patterns')
@@ -26,15 +26,15 @@ t('a star stands for any characters, a question mark for one, all else for itsel
     ['*a*b', 'xaybz'],
   ]
   assert.equal(
-    like.filter(([pattern, name]) => !likeName(pattern!, name!)),
+    like.filter(([pattern, name]) => !matchesNamePattern(pattern!, name!)),
     [],
   )
   assert.equal(
-    unlike.filter(([pattern, name]) => likeName(pattern!, name!)),
+    unlike.filter(([pattern, name]) => matchesNamePattern(pattern!, name!)),
     [],
   )
 })
 
 t('many stars take no longer', () => {
-  assert.equal(likeName('*a'.repeat(60) + '*b', 'a'.repeat(128)), false)
+  assert.equal(matchesNamePattern('*a'.repeat(60) + '*b', 'a'.repeat(128)), false)
 })

@@ -6,19 +6,19 @@ import { rangesSize } from '../../../protocol/base/ranges.ts'
 import { microcredits, type Microcredits } from '../../../protocol/base/units.ts'
 import { allowanceFor, goesBeforeSlow } from '../../../protocol/machine/home/users/allowances.ts'
 import { countSpending } from '../../../protocol/machine/ledger/spending.ts'
-import { countOwnWork, forgetUsage } from '../../../protocol/machine/ledger/usage-months.ts'
+import { countOwnWork, purgeUsage } from '../../../protocol/machine/ledger/usage-months.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import type { UsageMonth } from '../../../protocol/machine/model/log-records.ts'
 import type { Self } from '../../../protocol/machine/model/tables.ts'
-import type { HeardProject } from '../../../protocol/machine/model/user-records.ts'
+import type { CachedProject } from '../../../protocol/machine/model/user-records.ts'
 import type { SignedJob } from '../../../protocol/rules/jobs/job.ts'
 import {
   monthsOfPeriod,
   nearlySpentOf,
-  parseGets,
-  standingOf,
+  parseAllowanceAmount,
+  allowanceStatusOf,
   type Allowance,
-  type Beyond,
+  type OverrunPolicy,
   type UsersRules,
 } from '../../../protocol/rules/jobs/users/allowance.ts'
 import { nextSlice, type Slice } from '../../../protocol/rules/jobs/users/slices.ts'
@@ -44,7 +44,7 @@ import {
 
 const t = suite('allowances')
 
-function allowance(gets: bigint, beyond: Beyond = 'stop', over = 0n): Allowance {
+function allowance(gets: bigint, beyond: OverrunPolicy = 'stop', over = 0n): Allowance {
   return { gets: microcredits(gets), period: 'month', beyond, over: microcredits(over) }
 }
 
@@ -340,7 +340,7 @@ t('[ALLOW-3] names count beyond any number of records; those of past years go', 
   within(world, home!, (turn) => countOwnWork(turn, job.id, microcredits(5n)))
   assert.equal(spent(), 12n, 'who has a record keeps it')
   home!.tables.set('usageMonths', few)
-  within(world, home!, forgetUsage)
+  within(world, home!, purgeUsage)
   const left = [...view(home!).entries('usageMonths')].map(([, one]) => one)
   assert.equal(left.length, 190_002)
   assert.equal(left.find((one) => one.user === '*')?.amount, 10_000n)
@@ -349,17 +349,17 @@ t('[ALLOW-3] names count beyond any number of records; those of past years go', 
 t('[ALLOW-6] [ALLOW-7] slow allows so much more, warn does not stop', () => {
   const none = { spent: microcredits(0n), held: microcredits(0n) }
   const used = (spent: bigint) => ({ ...none, spent: microcredits(spent) })
-  const payer = (beyond: Beyond) => ({
+  const payer = (beyond: OverrunPolicy) => ({
     name: 'ada',
     isProject: false,
     allowance: allowance(100n, beyond, 10n),
   })
   assert.equal(
-    [standingOf(payer('slow'), used(99n)).isSlow, standingOf(payer('slow'), used(100n))],
+    [allowanceStatusOf(payer('slow'), used(99n)).isSlow, allowanceStatusOf(payer('slow'), used(100n))],
     [false, { ...used(100n), left: 10n, isSlow: true }],
   )
-  assert.equal(standingOf(payer('warn'), used(500n)).left, undefined)
-  assert.equal(standingOf(payer('stop'), used(120n)).left, 0n)
+  assert.equal(allowanceStatusOf(payer('warn'), used(500n)).left, undefined)
+  assert.equal(allowanceStatusOf(payer('stop'), used(120n)).left, 0n)
 })
 
 t('[ALLOW-7] nine tenths of an allowance, or of what one person has of it, are told', () => {
@@ -406,9 +406,9 @@ t('periods are those of the calendar', () => {
     [monthsOfPeriod('year', startMs).at(0), monthsOfPeriod('year', startMs).at(-1)],
     ['2025-01', '2025-12'],
   )
-  assert.equal(parseGets(' 2.5 cr a  Quarter'), { gets: 2_500_000n, period: 'quarter' })
+  assert.equal(parseAllowanceAmount(' 2.5 cr a  Quarter'), { gets: 2_500_000n, period: 'quarter' })
   for (const wrong of ['100', '100 cr', 'x a month', '100 cr a day']) {
-    assert.equal(parseGets(wrong), undefined)
+    assert.equal(parseAllowanceAmount(wrong), undefined)
   }
 })
 
@@ -475,7 +475,7 @@ t('[SLICE-1] what one person may spend of slices, and who goes last, the authori
     },
   })
   carry(world)
-  const hear = (heard: Partial<HeardProject>): void => {
+  const hear = (heard: Partial<CachedProject>): void => {
     const people = ['ada']
     happen(world, home!, { kind: 'projectHeard', project: 'climate', heard: { people, ...heard } })
   }

@@ -11,7 +11,7 @@ import { creditLeft } from '../../../protocol/machine/home/records.ts'
 import { compareHead, onChallengeDue } from '../../../protocol/machine/ledger/heads.ts'
 import { openRoster } from '../../../protocol/machine/links/directory.ts'
 import type { MemberRecord } from '../../../protocol/machine/model/tables.ts'
-import { readJoinAnswer, renewalsMax } from '../../../protocol/rules/ledger/membership.ts'
+import { readJoinResponse, renewalsMax } from '../../../protocol/rules/ledger/membership.ts'
 import { logOrigin, parseStatement } from '../../../protocol/rules/ledger/statement.ts'
 import { openHead } from '../../../protocol/rules/ledger/tables.ts'
 import { assert, suite } from '../../harness.ts'
@@ -61,7 +61,7 @@ function toldTo(newcomer: ReturnType<typeof identityOf>, world: World, a: Site):
   const effects = happen(world, a, { kind: 'joinRequested', request: 'j', encoded })
   const [answer] = effects.flatMap((one) => (one.kind === 'answer' ? [one.answer] : []))
   if (answer?.kind !== 'joined') throw new Error(`not admitted: ${JSON.stringify(answer)}`)
-  return must(readJoinAnswer(answer.encoded)).members.map(({ genesis }) => {
+  return must(readJoinResponse(answer.encoded)).members.map(({ genesis }) => {
     const parsed = parseStatement(genesis)
     return parsed.ok && parsed.value.statement.kind === 'genesis' ? parsed.value.statement.from : ''
   })

@@ -19,7 +19,7 @@ import { chargeFor } from '../../../protocol/rules/ledger/holds.ts'
 import { receiveStatement } from '../../../protocol/rules/ledger/ledger.ts'
 import {
   encodeJoinRequest,
-  readJoinAnswer,
+  readJoinResponse,
   secretHashOf,
 } from '../../../protocol/rules/ledger/membership.ts'
 import { account } from '../../../protocol/rules/ledger/tables.ts'
@@ -483,7 +483,7 @@ t('no member keeps newcomers out by the addresses that it gives', () => {
     told.map(({ kind }) => kind),
     ['joined'],
   )
-  assert.ok(readJoinAnswer((told[0] as { encoded: string }).encoded).ok, 'the guest can read it')
+  assert.ok(readJoinResponse((told[0] as { encoded: string }).encoded).ok, 'the guest can read it')
 })
 
 /** A host that says every ten seconds that all goes well. */

@@ -4,7 +4,7 @@
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { TrancheId } from '../../../protocol/base/ids.ts'
 import { formatRanges, rangesSize, rangesValues } from '../../../protocol/base/ranges.ts'
-import { inputTrees, newlyLeft, withLeft } from '../../../protocol/machine/home/inherited-inputs.ts'
+import { inputTrees, newParentOutputs, withParentOutputs } from '../../../protocol/machine/home/inherited-inputs.ts'
 import type { Answer, Effect } from '../../../protocol/machine/model/effects.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import type { Message } from '../../../protocol/machine/model/messages.ts'
@@ -476,7 +476,7 @@ t('[INHERIT-4] a job that inherits is placed with what its parents left', () => 
     [[child.id, '1-4']],
   )
   assert.equal(jobOf(home!, child).round, 0)
-  const left = newlyLeft(view(home!), child.id)
+  const left = newParentOutputs(view(home!), child.id)
   assert.equal(
     left.map(({ job, task }) => `${job} ${task}`),
     [1, 2, 3, 4].map((task) => `${parent.id} ${task}`),
@@ -490,7 +490,7 @@ t('[INHERIT-4] a job that inherits is placed with what its parents left', () => 
     tasks,
     inputs,
     past: [],
-    from: withLeft([], left),
+    from: withParentOutputs([], left),
   } as const
   happen(world, home!, { ...laid, wish: wish + 1 })
   assert.equal(jobOf(home!, child).round, 0, 'what was asked for other parents is void')
@@ -507,7 +507,7 @@ t('[INHERIT-4] a job that inherits is placed with what its parents left', () => 
     given.map(() => inputs),
   )
   assert.ok(given.length > 0)
-  assert.equal(newlyLeft(view(home!), child.id), [])
+  assert.equal(newParentOutputs(view(home!), child.id), [])
 })
 
 t('[INHERIT-4] inputs that can never be made end the job, and others are tried again', () => {

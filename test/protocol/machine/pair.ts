@@ -28,7 +28,7 @@ import {
   issueStatement,
   logPublic,
 } from '../../../protocol/rules/ledger/ledger.ts'
-import { encodeJoinAnswer } from '../../../protocol/rules/ledger/membership.ts'
+import { encodeJoinResponse } from '../../../protocol/rules/ledger/membership.ts'
 import {
   parseStatement,
   rootSigner,
@@ -373,7 +373,7 @@ function admit(world: World, sponsor: Site, identity: Identity, change?: Partial
     renewals: known.renewals,
   }))
   const note = view(sponsor).get('federationNote', 'own')!
-  const encoded = encodeJoinAnswer({ federation: note, members })
+  const encoded = encodeJoinResponse({ federation: note, members })
   const site = siteWith(identity, selfOf(identity, fed, change), join(identity, genesis, encoded))
   world.sites.set(site.name, site)
 }

@@ -2,7 +2,7 @@
 
 import { rangesSize } from '../../../protocol/base/ranges.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
-import { onForget } from '../../../protocol/machine/home/jobs.ts'
+import { onPurge } from '../../../protocol/machine/home/jobs.ts'
 import { firstOf, inOrder } from '../../../protocol/machine/home/users/queues.ts'
 import type { Self } from '../../../protocol/machine/model/tables.ts'
 import type { SignedJob } from '../../../protocol/rules/jobs/job.ts'
@@ -124,7 +124,7 @@ t('a job that is forgotten leaves nothing, and another one keeps all', () => {
   const all = ['homeTasks', 'homeTranches', 'auctions', 'homeContracts', 'jobs', 'jobNotes']
   assert.equal(rowsOf(old.id), all)
   assert.equal(view(home!).get('jobs', old.id)!.state.kind, 'ended')
-  within(world, home!, (turn) => onForget(turn, old.id))
+  within(world, home!, (turn) => onPurge(turn, old.id))
   assert.equal(rowsOf(old.id), [])
   assert.equal(rowsOf(young.id), all)
   assert.equal([...view(home!).entries('auctionKeys')].length, 1)

@@ -3,8 +3,8 @@
 
 import { microcredits, type Microcredits } from '../../../protocol/base/units.ts'
 import { quotesOpenMax } from '../../../protocol/machine/home/quotes.ts'
-import { dealings, standingOf } from '../../../protocol/machine/home/reputation.ts'
-import type { WishedJob } from '../../../protocol/machine/model/current-job.ts'
+import { dealings, reputationOf } from '../../../protocol/machine/home/reputation.ts'
+import type { ConstrainedJob } from '../../../protocol/machine/model/current-job.ts'
 import type { Answer } from '../../../protocol/machine/model/effects.ts'
 import type { Estimated, Quoted } from '../../../protocol/machine/model/quote-records.ts'
 import { volatileTables, type Self } from '../../../protocol/machine/model/tables.ts'
@@ -41,7 +41,7 @@ function selling(credits: number, speedPermille = 1_000): Partial<Self> {
 }
 
 /** Twenty tasks of an hour that leave home. */
-function work(change: Partial<WishedJob> = {}): WishedJob {
+function work(change: Partial<ConstrainedJob> = {}): ConstrainedJob {
   const { document } = jobWith({
     place: 'remote',
     inputs: '',
@@ -53,7 +53,7 @@ function work(change: Partial<WishedJob> = {}): WishedJob {
   return { ...document, ...change }
 }
 
-function ask(world: World, home: Site, document: WishedJob): void {
+function ask(world: World, home: Site, document: ConstrainedJob): void {
   happen(world, home, { kind: 'quoteRequested', request: `q${++asked}`, document })
 }
 
@@ -65,7 +65,7 @@ function answersOf(home: Site): Answer[] {
   return told
 }
 
-function quote(world: World, home: Site, document: WishedJob): Quoted {
+function quote(world: World, home: Site, document: ConstrainedJob): Quoted {
   ask(world, home, document)
   carry(world)
   const [answer, ...more] = answersOf(home)
@@ -154,7 +154,7 @@ t('[QUOTE-7] a later begin is priced by the list for that hour, and counts for a
   const [world, home] = federation(2, [{}, { ...selling(1), prices: { offset_minutes: 0, rows } }])
   // The world starts at 15:06 UTC.
   const begin = world.nowMs + 6 * 3_600_000
-  const of = (change: Partial<WishedJob>): Quoted =>
+  const of = (change: Partial<ConstrainedJob>): Quoted =>
     quote(world, home!, work({ tasks: '1', ...change }))
   const [now, later] = [of({}), of({ begin_ms: begin })]
   assert.equal([now.beginsEpochMs, now.plans[0]?.cost], [undefined, 1_000_000n])
@@ -168,7 +168,7 @@ t('[QUOTE-7] a later begin is priced by the list for that hour, and counts for a
 
 t('an estimate comes at once from the offers, and no site is asked', () => {
   const [world, home, cheap, dear] = federation(3, [{}, selling(1), selling(2, 2_000)])
-  const estimate = (change: Partial<WishedJob>): Estimated => {
+  const estimate = (change: Partial<ConstrainedJob>): Estimated => {
     happen(world, home!, { kind: 'estimateRequested', request: 'q', document: work(change) })
     assert.equal(home!.out, [])
     return answersOf(home!)[0] as Estimated
@@ -246,7 +246,7 @@ t('what a site has run, was paid and was not due counts for and against it', () 
     ],
   )
   assert.equal(
-    ['a', 'b', 'd'].map((site) => standingOf(reader, site as never)),
+    ['a', 'b', 'd'].map((site) => reputationOf(reader, site as never)),
     [1_000, 655, 500],
   )
 })

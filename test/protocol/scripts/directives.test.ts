@@ -4,7 +4,7 @@
 import { limits } from '../../../protocol/base/limits.ts'
 import { rangesSize } from '../../../protocol/base/ranges.ts'
 import {
-  describeFault,
+  formatDirectiveError,
   readDirectives,
   type Directives,
 } from '../../../protocol/scripts/directives.ts'
@@ -34,7 +34,7 @@ function options(...lines: readonly string[]): JobOptions {
 
 /** Each fault as a person reads it. */
 function faults(text: string): string[] {
-  return assert.refused(readDirectives(text), 'bad_script').faults.map(describeFault)
+  return assert.refused(readDirectives(text), 'bad_script').faults.map(formatDirectiveError)
 }
 
 const where = suite('where directives stand')

@@ -1,7 +1,7 @@
 // Scripts of PBS Pro, Torque, LSF and Grid Engine: the traps in how their own programs read them.
 
 import type { Dialect } from '../../../protocol/rules/jobs/job.ts'
-import { describeFault, dialectOf, readDirectives } from '../../../protocol/scripts/directives.ts'
+import { formatDirectiveError, dialectOf, readDirectives } from '../../../protocol/scripts/directives.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('scripts of PBS and LSF')
@@ -9,7 +9,7 @@ const t = suite('scripts of PBS and LSF')
 /** What is meant in short words, or the first fault. */
 function meant(dialect: Dialect, script: string): string {
   const read = readDirectives(script, { dialect })
-  if (!read.ok) return `refused ${describeFault(read.refusal.faults[0]!)}`
+  if (!read.ok) return `refused ${formatDirectiveError(read.refusal.faults[0]!)}`
   const { name, cores, memoryMib, walltimeSeconds, gpus, chunks, array, licences, queue } =
     read.value.options
   const words = [
@@ -150,7 +150,7 @@ t('Torque', () =>
 t('a directive with a dash of a word processor is refused, by its own scheduler', () => {
   const faults = (line: string): unknown => {
     const read = readDirectives(`#!/bin/sh\n${line}\n`)
-    return !read.ok && read.refusal.faults.map(describeFault)
+    return !read.ok && read.refusal.faults.map(formatDirectiveError)
   }
   const lines = [
     '#$ –pe smp 8',

@@ -2,12 +2,12 @@
 // the script.
 
 import { readDirectives } from '../../../protocol/scripts/directives.ts'
-import { describeFault } from '../../../protocol/scripts/options/reading.ts'
+import { formatDirectiveError } from '../../../protocol/scripts/options/reading.ts'
 import {
-  asksOf,
+  promptsOf,
   templateFile,
   templateNames,
-  wrongAnswers,
+  promptErrors,
 } from '../../../protocol/scripts/site-templates.ts'
 import { assert, suite } from '../../harness.ts'
 
@@ -28,7 +28,7 @@ t('without answers the defaults count, and the script is handed in as it is', ()
     [4, [{ name: 'MODEL', value: 'small one' }], 3],
   )
   assert.equal(
-    asksOf(script).map(({ name, isVariable }) => [name, isVariable]),
+    promptsOf(script).map(({ name, isVariable }) => [name, isVariable]),
     [
       ['cores', false],
       ['MODEL', true],
@@ -39,14 +39,14 @@ t('without answers the defaults count, and the script is handed in as it is', ()
 
 t('answers that were not asked for are told of, the last one counts', () => {
   const env = (value: string) => ({ name: 'env', value })
-  const wrong = wrongAnswers(asksOf(script), [
+  const wrong = promptErrors(promptsOf(script), [
     { name: 'cores', value: '65' },
     env('MODEL=huge'),
     env('MODEL=$(id)'),
     env('STEPS='),
   ])
   assert.equal(wrong, { cores: "expected a whole number from 1 to 64, got '65'" })
-  assert.match(wrongAnswers(asksOf(script), [env('MODEL=x')])['MODEL']!, 'one of small one, $(id)')
+  assert.match(promptErrors(promptsOf(script), [env('MODEL=x')])['MODEL']!, 'one of small one, $(id)')
 })
 
 t('a line that cannot be read is a fault with its number', () => {
@@ -63,7 +63,7 @@ t('a line that cannot be read is a fault with its number', () => {
       readDirectives(`#!/bin/sh\n#GRID-ASK ${line}\n`),
       'bad_script',
     )
-    assert.match(faults.map(describeFault).join(), words!)
+    assert.match(faults.map(formatDirectiveError).join(), words!)
     assert.equal(faults[0]?.line, 2)
   }
 })

@@ -2,7 +2,7 @@
 // load, by the hour, or by a program of the owner's own.
 
 import { microcredits, type Microcredits } from '../../../protocol/base/units.ts'
-import type { BidderQuestion } from '../../../protocol/machine/model/effects.ts'
+import type { BidderQuery } from '../../../protocol/machine/model/effects.ts'
 import type { BidderResponse } from '../../../protocol/machine/model/events.ts'
 import type { PriceList, PriceRow } from '../../../protocol/rules/market/prices.ts'
 
@@ -13,7 +13,7 @@ export interface Strategy {
   /** With load it rises to so many times that, in thousandths. */
   readonly factorPermilleMax: number
   readonly prices?: PriceList
-  readonly bid?: (about: BidderQuestion) => BidderResponse
+  readonly bid?: (about: BidderQuery) => BidderResponse
 }
 
 /** What a core-hour costs where the price is always the same. */
@@ -58,7 +58,7 @@ const night: PriceRow = {
 }
 
 /** Fills a site that is idle, and keeps long jobs of others from one that is busy. */
-function bidByUse({ coresFree, coresTotal, walltimeSeconds }: BidderQuestion): BidderResponse {
+function bidByUse({ coresFree, coresTotal, walltimeSeconds }: BidderQuery): BidderResponse {
   const usedPermille = 1_000 - Math.floor((1_000 * coresFree) / Math.max(1, coresTotal))
   if (usedPermille > 900 && walltimeSeconds > 12 * 3_600) {
     return { kind: 'refuse', words: 'no long jobs while we are busy' }

@@ -6,13 +6,13 @@ import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
 import { formatRanges, parseRanges, takeRanges } from '../../../protocol/base/ranges.ts'
 import type { JobDocument, SignedJob } from '../../../protocol/rules/jobs/job.ts'
-import type { JobRequest, Verb } from '../../../protocol/rules/jobs/request.ts'
+import type { JobRequest, JobAction } from '../../../protocol/rules/jobs/request.ts'
 import { random, type Random } from '../random.ts'
 import type { Machine } from '../site/machine.ts'
 import type { World } from '../world-state.ts'
 import { jobWith } from './users.ts'
 
-const drawn: readonly Verb[] = [
+const drawn: readonly JobAction[] = [
   'hold',
   'hold',
   'release',

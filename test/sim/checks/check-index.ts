@@ -5,7 +5,7 @@ import { inOrder } from '../../../node/views/jobs/cached-lists.ts'
 import {
   activeStates,
   countTasks,
-  isTelling,
+  isFailedOrActive,
   usedBy,
   type Overview,
 } from '../../../node/views/jobs/overview.ts'
@@ -45,7 +45,7 @@ function whatDiffers(
     if (JSON.stringify(overview.countsOf(id)) !== JSON.stringify(countTasks(own))) {
       return `tasks of job ${id}: ${JSON.stringify([overview.countsOf(id), countTasks(own)])}`
     }
-    const telling = own.filter(isTelling).map(({ task }) => task)
+    const telling = own.filter(isFailedOrActive).map(({ task }) => task)
     if (String([...overview.tellingOf(id)].toSorted((a, b) => a - b)) !== String(telling)) {
       return `tasks to be shown of job ${id}`
     }

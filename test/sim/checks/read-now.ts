@@ -1,8 +1,8 @@
 // Reads a ledger's history without waiting, from a log in memory.
 
-import type { Reading, Wanted } from '../../../protocol/machine/ledger/history.ts'
+import type { Reading, LogRead } from '../../../protocol/machine/ledger/history.ts'
 
-export function readNow<T>(reading: Reading<T>, get: (wanted: Wanted) => unknown): T {
+export function readNow<T>(reading: Reading<T>, get: (wanted: LogRead) => unknown): T {
   let next = reading.next()
   while (next.done !== true) next = reading.next(get(next.value))
   return next.value

@@ -13,7 +13,7 @@ import { microcredits } from '../../../protocol/base/units.ts'
 import { judgeGossip, type GossipTopic } from '../../../protocol/machine/federation/gossip.ts'
 import { neighborsOf } from '../../../protocol/machine/links/neighbors.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
-import type { KeptOffer } from '../../../protocol/rules/market/offer.ts'
+import type { StoredOffer } from '../../../protocol/rules/market/offer.ts'
 import { jobWith } from '../actors/users.ts'
 import { noFaults, type Profile } from '../profile.ts'
 import { random } from '../random.ts'
@@ -239,7 +239,7 @@ type Hearing = (at: number, from: string, topic: GossipTopic, note: string) => v
 
 /** Judges a note at the first site that it reaches; each other one looks whether it is newer. */
 function hearing(machines: readonly Machine[], time: VirtualTime): Hearing {
-  const recent = new Map<string, KeptOffer>()
+  const recent = new Map<string, StoredOffer>()
   return (at, from, topic, note) => {
     const machine = machines[at]!
     const { process, federation } = machine
@@ -253,18 +253,18 @@ function hearing(machines: readonly Machine[], time: VirtualTime): Hearing {
       if (judgement.event.kind === 'offerHeard') remember(recent, judgement.event.kept)
       return process.loop.push(judgement.event)
     }
-    const kept = process.loop.tables.get('offers')?.get(from) as KeptOffer | undefined
+    const kept = process.loop.tables.get('offers')?.get(from) as StoredOffer | undefined
     if (kept && kept.offer.sequence >= known.offer.sequence) return
     const { offer } = known
     const expiresEpochMs = time.now() + offer.valid_seconds * 1_000
-    const own: KeptOffer = { offer, note, receivedEpochMs: time.now(), expiresEpochMs }
+    const own: StoredOffer = { offer, note, receivedEpochMs: time.now(), expiresEpochMs }
     process.loop.push({ kind: 'offerHeard', kept: own })
   }
 }
 
 const rememberedMax = 10_000
 
-function remember(recent: Map<string, KeptOffer>, kept: KeptOffer): void {
+function remember(recent: Map<string, StoredOffer>, kept: StoredOffer): void {
   recent.set(kept.note, kept)
   for (const oldest of recent.keys()) {
     if (recent.size <= rememberedMax) return

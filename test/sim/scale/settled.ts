@@ -8,7 +8,7 @@ import type { SiteName } from '../../../protocol/base/ids.ts'
 import { applyWrites, draft, type Tables } from '../../../protocol/base/tables.ts'
 import { rosterOf } from '../../../protocol/machine/links/directory.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
-import { sealOffer, type KeptOffer } from '../../../protocol/rules/market/offer.ts'
+import { sealOffer, type StoredOffer } from '../../../protocol/rules/market/offer.ts'
 import type { Random } from '../random.ts'
 import type { Machine } from '../site/machine.ts'
 import { Layered } from './layered.ts'
@@ -19,7 +19,7 @@ export function settleDirectory(
   chance: Random,
   nowEpochMs: number,
 ): void {
-  const directory = new Map<SiteName, KeptOffer>()
+  const directory = new Map<SiteName, StoredOffer>()
   for (const { identity, process } of machines) {
     const { tables } = process!.loop
     const view = draft<CoreTables>(tables)

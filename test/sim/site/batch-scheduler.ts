@@ -5,7 +5,7 @@
 
 import type { TrancheId } from '../../../protocol/base/ids.ts'
 import { parseRanges, rangesHave, type Ranges } from '../../../protocol/base/ranges.ts'
-import type { Order } from '../../../protocol/machine/model/control-records.ts'
+import type { ControlCommand } from '../../../protocol/machine/model/control-records.ts'
 import type { ObservedTask } from '../../../protocol/machine/model/events.ts'
 import type { CapacityRecord } from '../../../protocol/machine/model/tables.ts'
 import { random } from '../random.ts'
@@ -42,7 +42,7 @@ export interface BatchScheduler {
   /** Without `some` all of its tasks. */
   cancel(tag: TrancheId, some?: Ranges): void
   /** '' when it is done, else why not. */
-  control?(tag: TrancheId, order: Order): string
+  control?(tag: TrancheId, order: ControlCommand): string
   forget(tag: TrancheId): void
   observe(): ObservedTask[]
   capacity(nowEpochMs: number): CapacityRecord
@@ -201,7 +201,7 @@ export function batchScheduler(options: {
     options.log(`task ${task.submission.tag}/${task.task} is resumed`)
   }
 
-  const controlOne = (task: Task, verb: Order['verb']): void => {
+  const controlOne = (task: Task, verb: ControlCommand['verb']): void => {
     const { status } = task
     if (verb === 'cancel' || verb === 'requeue') end(task, 'cancelled', 143)
     else if (verb === 'suspend') suspend(task)

@@ -7,9 +7,9 @@ import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { SiteName, TrancheId } from '../../../protocol/base/ids.ts'
 import { rangesSize, rangesValues, type Ranges } from '../../../protocol/base/ranges.ts'
 import { draft } from '../../../protocol/base/tables.ts'
-import { newlyLeft, withLeft } from '../../../protocol/machine/home/inherited-inputs.ts'
+import { newParentOutputs, withParentOutputs } from '../../../protocol/machine/home/inherited-inputs.ts'
 import { keepsCheckpoints } from '../../../protocol/machine/host/records.ts'
-import type { HostOrders } from '../../../protocol/machine/model/control-records.ts'
+import type { HostCommands } from '../../../protocol/machine/model/control-records.ts'
 import type { Effect } from '../../../protocol/machine/model/effects.ts'
 import type { BidderResponse, EventOf } from '../../../protocol/machine/model/events.ts'
 import { taskKey, type CoreTables } from '../../../protocol/machine/model/tables.ts'
@@ -225,7 +225,7 @@ function control(
   const { world, chance, scheduler } = machine
   const order = read(process, 'hostOrders', tranche)?.open[0]
   if (order?.n !== n) return over()
-  const through = (machine.disk.get('hostOrders', tranche) as HostOrders | undefined)?.through ?? 0
+  const through = (machine.disk.get('hostOrders', tranche) as HostCommands | undefined)?.through ?? 0
   demand(
     n > through,
     'CONTROL-1',
@@ -314,7 +314,7 @@ function lay(
 ): void {
   const { world, chance, spool } = machine
   const view = draft<CoreTables>(process.loop.tables)
-  const left = newlyLeft(view, job)
+  const left = newParentOutputs(view, job)
   world.time.after(chance.between(1, 1_000), () => {
     over()
     if (!process.alive) return
@@ -338,7 +338,7 @@ function lay(
       )
     }
     const known = read(process, 'inherited', job)
-    const from = withLeft(known?.from ?? [], left)
+    const from = withParentOutputs(known?.from ?? [], left)
     const bytes = from.reduce((sum, { tasks: of }) => sum + rangesSize(of), 0)
     const tree = sha256Hex(JSON.stringify([job, from]))
     spool.laid.add(tree)

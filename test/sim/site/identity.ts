@@ -16,7 +16,7 @@ import {
   sealGenesis,
   type LedgerSigner,
 } from '../../../protocol/rules/ledger/ledger.ts'
-import { readJoinAnswer } from '../../../protocol/rules/ledger/membership.ts'
+import { readJoinResponse } from '../../../protocol/rules/ledger/membership.ts'
 import {
   rootSigner,
   statementSigner,
@@ -110,7 +110,7 @@ export function found(founder: Identity, nonce: string, at: number): Founded {
 
 /** A newcomer's first records, from the answer to its request to join. */
 export function join(of: Identity, genesis: string, encoded: string): readonly Write[] {
-  const { federation, members } = must(readJoinAnswer(encoded))
+  const { federation, members } = must(readJoinResponse(encoded))
   const view = draft<CoreTables>(new Map())
   must(openLedger(view, of.site, { federation, genesis }))
   view.put('federationNote', 'own', federation)

@@ -6,7 +6,7 @@ import { toHex } from '../../../protocol/base/crypto.ts'
 import { append, emptyFrontier, root as rootOf } from '../../../protocol/base/merkle.ts'
 import { unpack } from '../../../protocol/base/record.ts'
 import { draft } from '../../../protocol/base/tables.ts'
-import { endWork, sealEpoch, takeRenewal } from '../../../protocol/machine/federation/restore.ts'
+import { endWork, sealEpoch, logRenewal } from '../../../protocol/machine/federation/restore.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { rootSigner, statementSigner } from '../../../protocol/rules/ledger/statement.ts'
 import { entryKey, openHead, type Direction } from '../../../protocol/rules/ledger/tables.ts'
@@ -60,7 +60,7 @@ export function recoverMachine(machine: Machine): void {
   const now = world.time.now() + machine.skewMs
   const view = draft<CoreTables>(disk.load())
   const { identity } = machine
-  for (const note of machine.renewals) must(takeRenewal(view, note))
+  for (const note of machine.renewals) must(logRenewal(view, note))
   const epoch = openHead(view).epoch + 1
   const made = (use: string) => keyFor(`${identity.site} e${epoch}`, use)
   const keys = {
@@ -72,7 +72,7 @@ export function recoverMachine(machine: Machine): void {
   const root = rootSigner(identity.site, identity.root)
   const { note } = must(sealEpoch(view, root, { keys, at: now }))
   machine.renewals.push(note)
-  must(takeRenewal(view, note))
+  must(logRenewal(view, note))
   const keepResultsMs = world.profile.keepResultsSeconds * 1_000
   const ended = endWork(view, { now, keepResultsMs })
   disk.install(view.writes())

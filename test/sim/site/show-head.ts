@@ -14,9 +14,9 @@ import { parseNote, signNote, type Signer } from '../../../protocol/base/note.ts
 import { formatTlogProof } from '../../../protocol/base/tlog-proof.ts'
 import type { Effect, Included } from '../../../protocol/machine/model/effects.ts'
 import type { EventOf } from '../../../protocol/machine/model/events.ts'
-import type { KeptReceipt } from '../../../protocol/machine/model/log-records.ts'
+import type { StoredReceipt } from '../../../protocol/machine/model/log-records.ts'
 import { receiptsPerMessage, type MessageOf } from '../../../protocol/machine/model/messages.ts'
-import { unclosed } from '../../../protocol/rules/audit/pairs.ts'
+import { findUnclosedPeer } from '../../../protocol/rules/audit/pairs.ts'
 import { openReplay } from '../../../protocol/rules/audit/replay.ts'
 import { logOrigin } from '../../../protocol/rules/ledger/statement.ts'
 import {
@@ -117,7 +117,7 @@ export function replayed(
     if (fault) return { holds: false, detail: fault.detail }
   }
   const summary = replay.summary()
-  const open = summary && unclosed(summary, { epoch, sites: closedBy })
+  const open = summary && findUnclosedPeer(summary, { epoch, sites: closedBy })
   if (open !== undefined) return { holds: false, detail: `${open} has not closed` }
   const holds = toHex(replay.head().root) === expected
   return { holds, detail: holds ? '' : 'another log was cosigned' }
@@ -148,7 +148,7 @@ export function placesTaken(
   for (const key of keys) there.get(key.slice(0, key.lastIndexOf('/')))?.push(key)
   return places.flatMap((place) => {
     const [first, second] = there.get(place)!.map((key): Included => {
-      const kept = read('receipts', key.slice(place.length + 1)) as KeptReceipt
+      const kept = read('receipts', key.slice(place.length + 1)) as StoredReceipt
       const index = read('ledgerNumbers', numberKey(site, kept.peer, kept)) as number
       return { leaf: read('ledgerEntries', entryKey(index)) as string, proof: kept.proof }
     })

@@ -15,7 +15,7 @@ import {
   type RankedBid,
 } from '../../../protocol/rules/market/award.ts'
 import { considerAnnouncement, type HostState } from '../../../protocol/rules/market/bid.ts'
-import { roomInTime } from '../../../protocol/rules/market/deadlines.ts'
+import { capacityInTime } from '../../../protocol/rules/market/deadlines.ts'
 import { loadFactorOf, ratesFor, rowFor } from '../../../protocol/rules/market/prices.ts'
 import { secondsUntilStart } from '../../../protocol/rules/market/queue-wait.ts'
 import { strategyOf, type Strategy } from '../actors/strategies.ts'
@@ -100,7 +100,7 @@ function bidOf(job: TraceJob, asked: Asked): Offered | undefined {
   const terms = room.ok ? termsFor(job, asked) : undefined
   if (!room.ok || !terms) return undefined
   const { queueSeconds: queue_seconds } = room.value
-  const inTime = roomInTime(
+  const inTime = capacityInTime(
     { endMs, startMs: Infinity, walltimeSeconds },
     {
       ...room.value,

@@ -31,7 +31,7 @@ export function lastSettled(settled: readonly LedgerEntryRow[], site: string): s
 }
 
 /** Describes an open item, such as `birch.example claims 0.40 cr`. */
-export function questionText({ kind, site, role, asks, amount, payment }: OpenRow): string {
+export function pendingItemText({ kind, site, role, asks, amount, payment }: OpenRow): string {
   const cr = hundredths(role === 'addressee' ? amount : asks)
   if (payment) {
     return `${site} reports that ${payment.debtor} paid ${cr} cr (reference: ${payment.reference})`

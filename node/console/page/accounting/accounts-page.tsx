@@ -13,7 +13,7 @@ import { age, hundredths, plain, plural, sentence } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { later } from '../shared/lazy-page.tsx'
 import { usedOfOurs, usedOfTheirs, type Used } from '../shared/limits.ts'
-import { useAnswer } from '../shared/live.ts'
+import { useResponse } from '../shared/live.ts'
 import { linkTo, withQuery, type PageProps } from '../shared/route.ts'
 import {
   labeled,
@@ -24,7 +24,7 @@ import {
   type SortedColumn,
 } from '../shared/sorted-table.tsx'
 import { lastSettled, limitText, waitsForUs } from './account-text.ts'
-import { Question } from './pending-item.tsx'
+import { PendingItem } from './pending-item.tsx'
 
 const pollIntervalMs = 10_000
 const settledPollIntervalMs = 60_000
@@ -38,9 +38,9 @@ export function Accounts(props: PageProps): Shown {
 }
 
 function AllAccounts({ who: { isAdmin } }: Pick<PageProps, 'who'>): Shown {
-  const { value, error } = useAnswer<LedgerSummary>('v1/ledger', pollIntervalMs)
-  const { value: open } = useAnswer<readonly OpenRow[]>('v1/ledger/open', pollIntervalMs)
-  const { value: settled } = useAnswer<EntriesPage>(
+  const { value, error } = useResponse<LedgerSummary>('v1/ledger', pollIntervalMs)
+  const { value: open } = useResponse<readonly OpenRow[]>('v1/ledger/open', pollIntervalMs)
+  const { value: settled } = useResponse<EntriesPage>(
     withQuery('v1/view/ledger', { kind: 'settle', limit: 100 }),
     settledPollIntervalMs,
   )
@@ -67,7 +67,7 @@ function AllAccounts({ who: { isAdmin } }: Pick<PageProps, 'who'>): Shown {
           </p>
           <ul class="findings">
             {forUs.map((row) => (
-              <Question key={row.sid} row={row} isAdmin={isAdmin} onRecorded={setMessage} />
+              <PendingItem key={row.sid} row={row} isAdmin={isAdmin} onRecorded={setMessage} />
             ))}
           </ul>
         </>

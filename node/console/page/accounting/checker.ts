@@ -2,12 +2,12 @@
 
 import type { LogFiles } from '../../../../protocol/accounting/verify/log-files.ts'
 import type { Progress, VerifyReport } from '../../../../protocol/accounting/verify/verify.ts'
-import type { Judged } from './ledger-check.ts'
+import type { SelfTestResult } from './ledger-check.ts'
 import type { FromPage, FromWorker } from './verify-worker.ts'
 
 export interface Checker {
   /** Result of the browser's signature self-test. */
-  readonly judged: Promise<Judged>
+  readonly judged: Promise<SelfTestResult>
   /** Verifies ledgers. Only one call may be in progress at a time. */
   check(inputs: readonly LogFiles[], onProgress: (at: Progress) => void): Promise<VerifyReport>
   /** Terminates the worker immediately. */
@@ -35,7 +35,7 @@ const scripts = (
 
 export function openChecker(): Checker {
   const worker = new Worker(scripts?.createScriptURL('') ?? file, { type: 'module' })
-  const selfTest = Promise.withResolvers<Judged>()
+  const selfTest = Promise.withResolvers<SelfTestResult>()
   let running: PromiseWithResolvers<VerifyReport> | undefined
   let inputs: readonly LogFiles[] = []
   let onProgress: (at: Progress) => void = () => {}

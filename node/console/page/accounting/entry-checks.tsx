@@ -4,7 +4,7 @@ import { useMemo } from 'preact/hooks'
 import type { EntryProof } from '../../../http/api/ledger.ts'
 import { plain } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
-import { useAnswer } from '../shared/live.ts'
+import { useResponse } from '../shared/live.ts'
 import { linkTo, withQuery } from '../shared/route.ts'
 import { checkEntry } from './entry-check.ts'
 
@@ -12,7 +12,7 @@ import { checkEntry } from './entry-check.ts'
 const pollIntervalMs = 60_000
 
 export function EntryChecks({ index, note }: { index: number; note: string }): Shown {
-  const { value, error } = useAnswer<EntryProof>(
+  const { value, error } = useResponse<EntryProof>(
     withQuery('v1/view/ledger/proof', { entry: index }),
     pollIntervalMs,
   )

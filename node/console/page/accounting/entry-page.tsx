@@ -6,11 +6,11 @@ import { Command, Refusal, Table } from '../shared/components.tsx'
 import { grouped, plain } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { later } from '../shared/lazy-page.tsx'
-import { useAnswer } from '../shared/live.ts'
+import { useResponse } from '../shared/live.ts'
 import { linkTo, withQuery } from '../shared/route.ts'
 import { EntryDocuments, hashesIn } from './entry-documents.tsx'
 import { fieldsOf, instant, isHash, valueText } from './entry-fields.ts'
-import { entryColumns, stepWords, toText } from './entry-text.tsx'
+import { entryColumns, describeStep, toText } from './entry-text.tsx'
 
 const EntryChecks = later('EntryChecks', () => import('./entry-checks.tsx'))
 
@@ -21,15 +21,15 @@ const pollIntervalMs = 60_000
 
 export function Entry({ index }: { index: number }): Shown {
   const from = Math.max(0, index - around.before)
-  const { value: rows, error } = useAnswer<readonly LedgerEntryRow[]>(
+  const { value: rows, error } = useResponse<readonly LedgerEntryRow[]>(
     withQuery('v1/ledger/entries', { from, limit: index - from + around.after }),
     pollIntervalMs,
   )
-  const { value: notes } = useAnswer<Uint8Array>(
+  const { value: notes } = useResponse<Uint8Array>(
     withQuery('v1/ledger/notes', { from: index, limit: 1 }),
     pollIntervalMs,
   )
-  const { value: walk } = useAnswer<readonly LedgerEntryRow[]>(
+  const { value: walk } = useResponse<readonly LedgerEntryRow[]>(
     withQuery('v1/view/ledger/hold', { entry: index }),
     pollIntervalMs,
   )
@@ -101,7 +101,7 @@ function HoldWalk({ rows, index }: { rows: readonly LedgerEntryRow[]; index: num
   return (
     <ol class="walk" aria-label="history of the credit hold">
       {rows.map((row) => {
-        const { word, money } = stepWords(row)
+        const { word, money } = describeStep(row)
         return (
           <li key={row.index}>
             <a

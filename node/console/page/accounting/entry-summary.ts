@@ -36,7 +36,7 @@ const templates: Readonly<Record<string, string>> = {
 }
 
 /** Returns the summary of an entry, with hashes abbreviated. */
-export function says(row: LedgerEntryRow): string {
+export function entrySummary(row: LedgerEntryRow): string {
   const { kind, from, to, body } = row
   const kinds = [kind, `${kind} ${String(body['side'] ?? body['about'])}`]
   const form = kinds

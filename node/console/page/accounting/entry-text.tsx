@@ -6,7 +6,7 @@ import { credits, grouped } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { linkTo } from '../shared/route.ts'
 import { instant } from './entry-fields.ts'
-import { says } from './entry-summary.ts'
+import { entrySummary } from './entry-summary.ts'
 
 const kindLink = ({ index, kind }: LedgerEntryRow): Shown => (
   <a class="name" href={linkTo(`ledger/${index}`)}>
@@ -21,12 +21,12 @@ export const entryColumns: readonly Column<LedgerEntryRow>[] = [
   { title: 'kind', cell: kindLink },
   { title: 'from', cell: ({ from }) => from },
   { title: 'to', cell: toText },
-  { title: 'summary', wide: true, cell: says },
+  { title: 'summary', wide: true, cell: entrySummary },
   { title: 'time', cell: ({ body }) => instant(body['at']) },
 ]
 
 /** Returns the label and amount of one step in the history of a credit hold. */
-export function stepWords({ kind, body }: LedgerEntryRow): { word: string; money: string } {
+export function describeStep({ kind, body }: LedgerEntryRow): { word: string; money: string } {
   const side = body['side']
   const word =
     kind === 'contract' && side === 'agree' ? 'agreed' : kind === 'resolve' ? String(side) : kind

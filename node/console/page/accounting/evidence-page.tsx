@@ -5,7 +5,7 @@ import type { EvidenceDocument, EvidenceRow } from '../../../http/api/jobs.ts'
 import { Command, Refusal, Table, type Column } from '../shared/components.tsx'
 import { plain, sentence } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
-import { useAnswer } from '../shared/live.ts'
+import { useResponse } from '../shared/live.ts'
 import { linkTo } from '../shared/route.ts'
 import { saveText } from '../shared/save.ts'
 import { instant, valueText } from './entry-fields.ts'
@@ -14,7 +14,7 @@ import { differences, signedTexts, type Difference } from './evidence-texts.ts'
 const pollIntervalMs = 30_000
 
 export function Evidence({ id }: { id: string | undefined }): Shown {
-  const { value: rows, error } = useAnswer<readonly EvidenceRow[]>('v1/evidence', pollIntervalMs)
+  const { value: rows, error } = useResponse<readonly EvidenceRow[]>('v1/evidence', pollIntervalMs)
   if (error)
     return (
       <>
@@ -78,7 +78,7 @@ const columns: readonly Column<EvidenceRow>[] = [
 ]
 
 function Proof({ row: { id, accused, what, from, epochMs, frozen } }: { row: EvidenceRow }): Shown {
-  const { value, error } = useAnswer<EvidenceDocument>(`v1/evidence/${id}`)
+  const { value, error } = useResponse<EvidenceDocument>(`v1/evidence/${id}`)
   const texts = value ? signedTexts(value.document) : []
   const [first, second] = texts
   const differing =

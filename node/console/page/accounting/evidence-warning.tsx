@@ -4,7 +4,7 @@
 import type { EvidenceRow } from '../../../http/api/jobs.ts'
 import { sentence } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
-import { useAnswer } from '../shared/live.ts'
+import { useResponse } from '../shared/live.ts'
 import { linkTo } from '../shared/route.ts'
 
 const pollIntervalMs = 60_000
@@ -14,7 +14,7 @@ const equivocations: ReadonlySet<string> = new Set(['fork_head', 'fork_leaf', 'd
 
 /** @param hold whether all ledgers passed verification */
 export function EvidenceWarning({ hold = false }: { hold?: boolean }): Shown {
-  const { value: rows = [] } = useAnswer<readonly EvidenceRow[]>('v1/evidence', pollIntervalMs)
+  const { value: rows = [] } = useResponse<readonly EvidenceRow[]>('v1/evidence', pollIntervalMs)
   return (
     <ul class="findings">
       {rows.map(({ id, accused, kind, what }) => (

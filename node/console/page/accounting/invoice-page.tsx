@@ -21,14 +21,14 @@ import type { LedgerNote, LedgerSummary, OpenRow } from '../../../http/api/ledge
 import { Command, Money, Table, type Column } from '../shared/components.tsx'
 import { credits, grouped, hundredths, plain, plural, sentence } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
-import { useAnswer } from '../shared/live.ts'
+import { useResponse } from '../shared/live.ts'
 import { linkTo, type PageProps } from '../shared/route.ts'
 import { saveCsv } from '../shared/save.ts'
-import { ask } from '../shared/session.ts'
-import { questionText, waitsForUs } from './account-text.ts'
+import { apiRequest } from '../shared/session.ts'
+import { pendingItemText, waitsForUs } from './account-text.ts'
 import { invoiceCommand } from './commands.ts'
-import { accountOrders } from './ledger-actions.ts'
-import { SayButton } from './statement-button.tsx'
+import { accountActions } from './ledger-actions.ts'
+import { StatementButton } from './statement-button.tsx'
 
 const notesPerRequest = 1_000
 const monthsShown = 12
@@ -97,7 +97,7 @@ export function InvoiceOf({ place: { words, query }, who: { isAdmin } }: PagePro
 }
 
 function Head({ invoice }: { invoice: Invoice }): Shown {
-  const { value: terms } = useAnswer<InvoiceTerms>('v1/billing', pollIntervalMs)
+  const { value: terms } = useResponse<InvoiceTerms>('v1/billing', pollIntervalMs)
   if (!terms) return <></>
   const head = invoiceHead(invoice, terms, Date.now())
   const name = `invoice-${head?.number ?? invoice.them}.csv`
@@ -131,7 +131,7 @@ function Head({ invoice }: { invoice: Invoice }): Shown {
 
 /** Lists the other site's pending requests, regardless of the selected period. */
 function PendingItems({ them }: { them: string }): Shown {
-  const { value = [] } = useAnswer<readonly OpenRow[]>('v1/ledger/open', pollIntervalMs)
+  const { value = [] } = useResponse<readonly OpenRow[]>('v1/ledger/open', pollIntervalMs)
   const rows = value.filter((row) => row.site === them && waitsForUs(row))
   return (
     <>
@@ -140,7 +140,7 @@ function PendingItems({ them }: { them: string }): Shown {
           <h2>Awaiting a response</h2>
           <ul class="checks">
             {rows.map((row) => (
-              <li key={row.sid}>{sentence(questionText(row))}</li>
+              <li key={row.sid}>{sentence(pendingItemText(row))}</li>
             ))}
           </ul>
           <p>
@@ -153,15 +153,15 @@ function PendingItems({ them }: { them: string }): Shown {
 }
 
 function AccountActions({ them }: { them: string }): Shown {
-  const { value } = useAnswer<LedgerSummary>('v1/ledger', pollIntervalMs)
+  const { value } = useResponse<LedgerSummary>('v1/ledger', pollIntervalMs)
   const [message, setMessage] = useState('')
   const pair = value?.pairs.find(({ site }) => site === them)
   return (
     <>
       <div class="orders more" role="group" aria-label="account actions">
         {pair &&
-          accountOrders(pair).map((order) => (
-            <SayButton key={order.title} order={order} onRecorded={setMessage} />
+          accountActions(pair).map((order) => (
+            <StatementButton key={order.title} order={order} onRecorded={setMessage} />
           ))}
       </div>
       <p class="said" role="status">
@@ -179,7 +179,7 @@ async function invoiceOf(
     onProgress,
   }: { readonly signal: AbortSignal; readonly onProgress: (text: string) => void },
 ): Promise<Invoice | string> {
-  const { site, entries, pairs } = await ask<LedgerSummary>('v1/ledger', { signal })
+  const { site, entries, pairs } = await apiRequest<LedgerSummary>('v1/ledger', { signal })
   if (!pairs.some((pair) => pair.site === them)) return `There is no account with ${them}.`
   const us = site as SiteName
   const period =
@@ -188,7 +188,7 @@ async function invoiceOf(
       : { fromEpochMs: monthStart(month), untilEpochMs: monthStart(monthAfter(month)) }
   const [history, writer] = [openHistory(us), openInvoice({ us, them, period })]
   for (let from = 0; from < entries; from += notesPerRequest) {
-    const lines = await ask<Uint8Array>(`v1/ledger/notes?from=${from}&limit=${notesPerRequest}`, {
+    const lines = await apiRequest<Uint8Array>(`v1/ledger/notes?from=${from}&limit=${notesPerRequest}`, {
       signal,
     })
     for (const line of new TextDecoder().decode(lines).split('\n')) {

@@ -15,7 +15,7 @@ export interface Field {
 /** Form values by field name. Amounts are in microcredits. */
 type FormValues = Readonly<Record<string, string>>
 
-export interface LedgerOrder {
+export interface LedgerAction {
   /** Button label. It ends in `…` if the action opens a form. */
   readonly title: string
   readonly fields: readonly Field[]
@@ -34,7 +34,7 @@ const amountField = (name: string, label: string, amount: bigint | string): Fiel
   kind: 'credits',
 })
 
-export const isBeyondReports = ({ asks, reported = asks }: OpenRow): boolean =>
+export const exceedsReported = ({ asks, reported = asks }: OpenRow): boolean =>
   BigInt(asks) > BigInt(reported)
 
 /**
@@ -42,7 +42,7 @@ export const isBeyondReports = ({ asks, reported = asks }: OpenRow): boolean =>
  *
  * @param todo such as `accept 0eb3fcf7a1b2c3d4`
  */
-export function orderFor(row: OpenRow, todo: string): LedgerOrder | undefined {
+export function ledgerActionFor(row: OpenRow, todo: string): LedgerAction | undefined {
   const [verb, first = '', second = ''] = todo.split(' ')
   const [hold, way] = first.startsWith('--') ? [second, first] : [first, second]
   const { site, asks, accepted, reported = accepted, amount } = row
@@ -54,7 +54,7 @@ export function orderFor(row: OpenRow, todo: string): LedgerOrder | undefined {
         fields: [],
         short:
           `You will accept ${hundredths(asks)} ` +
-          `cr.${!isBeyondReports(row) ? '' : ` ${site} has reported usage of only ${hundredths(reported)} cr.`}`,
+          `cr.${!exceedsReported(row) ? '' : ` ${site} has reported usage of only ${hundredths(reported)} cr.`}`,
         body: () => ({ verb: 'accept', hold, amount: asks }),
       }
     case 'dispute --contest': {
@@ -118,7 +118,7 @@ export function orderFor(row: OpenRow, todo: string): LedgerOrder | undefined {
 type Pair = LedgerSummary['pairs'][number]
 
 /** Returns the actions on the account with a site, independent of open items. */
-export function accountOrders({ site, balance, theyOweLimit }: Pair): readonly LedgerOrder[] {
+export function accountActions({ site, balance, theyOweLimit }: Pair): readonly LedgerAction[] {
   const owed = BigInt(balance)
   const reference: Field = {
     name: 'reference',

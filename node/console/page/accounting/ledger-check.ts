@@ -22,7 +22,7 @@ import { signatureVectors } from './signature-vectors.ts'
 
 type SignatureVerifier = (signed: Signed) => boolean | Promise<boolean>
 
-export interface Judged {
+export interface SelfTestResult {
   /** Number of test vectors that gave the expected result. */
   readonly right: number
   readonly of: number
@@ -76,9 +76,9 @@ async function countPassed(verifier: SignatureVerifier): Promise<number> {
   return right
 }
 
-let selfTest: Promise<Judged> | undefined
+let selfTest: Promise<SelfTestResult> | undefined
 
-export function judgeBrowser(): Promise<Judged> {
+export function runSelfTest(): Promise<SelfTestResult> {
   return (selfTest ??= (async () => {
     const of = signatureVectors.length
     return {
@@ -94,7 +94,7 @@ export async function checkLedgers(
   inputs: readonly LogFiles[],
   options: { readonly signal?: AbortSignal; readonly onProgress?: (at: Progress) => void } = {},
 ): Promise<VerifyReport> {
-  const { right, of, isQuick } = await judgeBrowser()
+  const { right, of, isQuick } = await runSelfTest()
   if (right !== of) {
     throw new Error(`this browser failed ${of - right} of ${of} signature self-tests`)
   }

@@ -3,7 +3,7 @@
 
 import type { LogFiles } from '../../../../protocol/accounting/verify/log-files.ts'
 import { limits } from '../../../../protocol/base/limits.ts'
-import { ask, Refused } from '../shared/session.ts'
+import { apiRequest, Refused } from '../shared/session.ts'
 
 /** Returns a site's ledger files, read live through the local daemon. */
 export function siteFiles(site: string): LogFiles {
@@ -11,7 +11,7 @@ export function siteFiles(site: string): LogFiles {
     name: `${site} (live)`,
     async read(path, bytesMax) {
       const url = `v1/sites/${site}/log?path=${encodeURIComponent(path)}`
-      const bytes = await ask<Uint8Array>(url).catch((error: unknown) => {
+      const bytes = await apiRequest<Uint8Array>(url).catch((error: unknown) => {
         if (error instanceof Refused && error.code === 'not_found') return undefined
         throw error
       })
@@ -24,7 +24,7 @@ export function siteFiles(site: string): LogFiles {
  * Returns whether a site's ledger is reachable. Unreachable sites are skipped and listed in the
  * report.
  */
-export function isThere(site: string): Promise<boolean> {
+export function isReachable(site: string): Promise<boolean> {
   return siteFiles(site)
     .read('checkpoint', 1)
     .then(

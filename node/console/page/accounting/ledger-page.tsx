@@ -7,7 +7,7 @@ import { Command, Refusal, Table, Typed } from '../shared/components.tsx'
 import { clockText, grouped, plural } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { later } from '../shared/lazy-page.tsx'
-import { useAnswer } from '../shared/live.ts'
+import { useResponse } from '../shared/live.ts'
 import { linkTo, withQuery, type PageProps } from '../shared/route.ts'
 import { download } from '../shared/session.ts'
 import { Entry } from './entry-page.tsx'
@@ -55,9 +55,9 @@ function Entries({ query }: Pick<PageProps['place'], 'query'>): Shown {
   const [kind, site, until] = ['kind', 'site', 'until'].map((name) => query.get(name) ?? '')
   const hold = query.get('hold') ?? ''
   const which = { kind, site, hold }
-  const { value: summary, error } = useAnswer<LedgerSummary>('v1/ledger', pollIntervalMs)
-  const { value: federation } = useAnswer<FederationResponse>('v1/federation', pollIntervalMs)
-  const { value: page, error: unread } = useAnswer<EntriesPage>(
+  const { value: summary, error } = useResponse<LedgerSummary>('v1/ledger', pollIntervalMs)
+  const { value: federation } = useResponse<FederationResponse>('v1/federation', pollIntervalMs)
+  const { value: page, error: unread } = useResponse<EntriesPage>(
     withQuery('v1/view/ledger', { ...which, until }),
     pollIntervalMs,
   )

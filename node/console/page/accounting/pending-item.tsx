@@ -5,11 +5,11 @@ import type { OpenRow } from '../../../http/api/ledger.ts'
 import { Command } from '../shared/components.tsx'
 import { age, hundredths, sentence } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
-import { questionText } from './account-text.ts'
-import { isBeyondReports, orderFor } from './ledger-actions.ts'
-import { SayButton } from './statement-button.tsx'
+import { pendingItemText } from './account-text.ts'
+import { exceedsReported, ledgerActionFor } from './ledger-actions.ts'
+import { StatementButton } from './statement-button.tsx'
 
-export function Question({
+export function PendingItem({
   row,
   isAdmin,
   onRecorded,
@@ -28,11 +28,11 @@ export function Question({
   return (
     <li class={pastDue ? 'critical' : 'warning'}>
       <p>
-        <b>{sentence(questionText(row))}</b>
+        <b>{sentence(pendingItemText(row))}</b>
         {reported !== undefined &&
           reported !== asks &&
           ', ' +
-            `${isBeyondReports(row) ? 'but has reported usage of only' : 'and has reported usage of'} ` +
+            `${exceedsReported(row) ? 'but has reported usage of only' : 'and has reported usage of'} ` +
             `${hundredths(reported)} cr`}
         . <span class="note">{left}</span>
       </p>
@@ -50,13 +50,13 @@ export function Question({
       {isAdmin && (
         <div class="orders" role="group" aria-label="responses">
           {todo.map((command, at) => {
-            const action = orderFor(row, command)
+            const action = ledgerActionFor(row, command)
             return action ? (
-              <SayButton
+              <StatementButton
                 key={command}
                 order={action}
                 onRecorded={onRecorded}
-                isLikely={at === 0 && !isBeyondReports(row)}
+                isLikely={at === 0 && !exceedsReported(row)}
               />
             ) : (
               <Command key={command} line={`gridnode ledger ${command}`} />

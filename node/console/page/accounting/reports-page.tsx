@@ -9,8 +9,8 @@ import type { ReportResponse } from '../../../http/api/report.ts'
 import { Command, Money, Refusal, Table, type Column } from '../shared/components.tsx'
 import { grouped, plain, plural } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
-import { useAnswer } from '../shared/live.ts'
-import { linkTo, replacePlace, withQuery, type PageProps } from '../shared/route.ts'
+import { useResponse } from '../shared/live.ts'
+import { linkTo, replaceRoute, withQuery, type PageProps } from '../shared/route.ts'
 import { saveCsv } from '../shared/save.ts'
 import { AmountBar } from './amount-bar.tsx'
 import { reportCommand } from './commands.ts'
@@ -33,7 +33,7 @@ export function Reports({ place: { query }, who: { isAdmin, user } }: PageProps)
   const only = Object.fromEntries(
     filters.flatMap((name) => (query.has(name) ? [[name, query.get(name)!]] : [])),
   )
-  const { value, error } = useAnswer<ReportResponse>(
+  const { value, error } = useResponse<ReportResponse>(
     withQuery('v1/report', {
       ...months,
       by: by.join(),
@@ -49,7 +49,7 @@ export function Reports({ place: { query }, who: { isAdmin, user } }: PageProps)
       ...only,
       ...change,
     })
-  const go = (change: object): void => replacePlace(at(change))
+  const go = (change: object): void => replaceRoute(at(change))
   const command = reportCommand({
     period,
     by: by.join(),

@@ -2,28 +2,28 @@
 // statement cannot be revoked.
 
 import { useEffect, useRef, useState } from 'preact/hooks'
-import type { DraftedResponse, LedgerEntryRow, SpokenResponse } from '../../../http/api/ledger.ts'
+import type { DraftedResponse, LedgerEntryRow, IssuedResponse } from '../../../http/api/ledger.ts'
 import { Refusal } from '../shared/components.tsx'
 import { plain } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
-import { lookAgain } from '../shared/live.ts'
-import { ask, Refused } from '../shared/session.ts'
+import { refreshNow } from '../shared/live.ts'
+import { apiRequest, Refused } from '../shared/session.ts'
 import { fieldsOf, valueText } from './entry-fields.ts'
 import { toText } from './entry-text.tsx'
-import { readFields, type Field, type LedgerOrder } from './ledger-actions.ts'
+import { readFields, type Field, type LedgerAction } from './ledger-actions.ts'
 
 interface Preview {
-  readonly body: ReturnType<LedgerOrder['body']>
+  readonly body: ReturnType<LedgerAction['body']>
   readonly drafted: DraftedResponse
 }
 
 /** `onRecorded` is called with a message that describes the result. */
-export function SayButton({
+export function StatementButton({
   order,
   isLikely = false,
   onRecorded,
 }: {
-  order: LedgerOrder
+  order: LedgerAction
   isLikely?: boolean
   onRecorded: (detail: string) => void
 }): Shown {
@@ -48,7 +48,7 @@ export function SayButton({
   }
   const draft = async (given: Readonly<Record<string, string>>): Promise<void> => {
     const body = order.body(given)
-    setPreview({ body, drafted: await ask<DraftedResponse>('v1/view/ledger/draft', { body }) })
+    setPreview({ body, drafted: await apiRequest<DraftedResponse>('v1/view/ledger/draft', { body }) })
   }
   const open = (): void => {
     setPreview(undefined)
@@ -69,12 +69,12 @@ export function SayButton({
     const { verb, ...rest } = body
     const detail =
       verb === 'credit'
-        ? (await ask('v1/credit', { body: rest }),
+        ? (await apiRequest('v1/credit', { body: rest }),
           `the credit limit of ${rest['site']} was changed`)
-        : (await ask<SpokenResponse>('v1/ledger/word', { body })).detail
+        : (await apiRequest<IssuedResponse>('v1/ledger/word', { body })).detail
     dialog.current?.close()
     onRecorded(detail)
-    lookAgain()
+    refreshNow()
   }
   const label = title.replace('…', '')
   return (

@@ -1,6 +1,6 @@
 // The Usage page: a user's remaining allowance, reserved credit and spending.
 
-import { lostOf } from '../../../../protocol/accounting/failed-task-cost.ts'
+import { failedTaskCost } from '../../../../protocol/accounting/failed-task-cost.ts'
 import { reportCsv } from '../../../../protocol/accounting/report-csv.ts'
 import { monthAfter, monthOf } from '../../../../protocol/base/months.ts'
 import { isSameProject, projectKey } from '../../../../protocol/rules/jobs/users/project-name.ts'
@@ -19,7 +19,7 @@ import {
 } from '../shared/components.tsx'
 import { grouped, hundredths, plain, sentence } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
-import { useAnswer } from '../shared/live.ts'
+import { useResponse } from '../shared/live.ts'
 import { linkTo, withQuery, type PageProps } from '../shared/route.ts'
 import { saveCsv } from '../shared/save.ts'
 import { AmountBar } from './amount-bar.tsx'
@@ -29,8 +29,8 @@ const monthsShown = 12
 
 export function Money({ who }: PageProps): Shown {
   const month = monthOf(Date.now())
-  const { value, error } = useAnswer<MoneyResponse>('v1/view/money')
-  const { value: spent } = useAnswer<ReportResponse>(
+  const { value, error } = useResponse<MoneyResponse>('v1/view/money')
+  const { value: spent } = useResponse<ReportResponse>(
     withQuery('v1/report', {
       from: monthAfter(month, 1 - monthsShown),
       until: month,
@@ -225,7 +225,7 @@ interface MonthRow {
 }
 
 const lostIn = (rows: ReportResponse['rows']): string =>
-  String(rows.reduce((sum, row) => sum + lostOf({ ...row, amount: BigInt(row.amount) }), 0n))
+  String(rows.reduce((sum, row) => sum + failedTaskCost({ ...row, amount: BigInt(row.amount) }), 0n))
 
 function monthsOf({ rows }: ReportResponse): readonly MonthRow[] {
   const months = Map.groupBy(rows, ({ of }) => of[0]!)

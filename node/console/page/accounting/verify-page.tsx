@@ -22,12 +22,12 @@ import { grouped, plain, plural } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { linkTo } from '../shared/route.ts'
 import { saveText } from '../shared/save.ts'
-import { ask, doorNow } from '../shared/session.ts'
+import { apiRequest, currentSiteInfo } from '../shared/session.ts'
 import { openChecker, type Checker } from './checker.ts'
 import { Debts } from './debts.tsx'
 import { EvidenceWarning } from './evidence-warning.tsx'
-import type { Judged } from './ledger-check.ts'
-import { filesDropped, isThere, ledgersIn, siteFiles } from './ledger-files.ts'
+import type { SelfTestResult } from './ledger-check.ts'
+import { filesDropped, isReachable, ledgersIn, siteFiles } from './ledger-files.ts'
 import { verdictOf } from './verdict.ts'
 
 /** The verification in progress, or the result of the last one. */
@@ -39,7 +39,7 @@ type Check =
 type Found = Awaited<ReturnType<typeof filesDropped>>
 
 export function Verify(): Shown {
-  const [selfTest, setSelfTest] = useState<Judged>()
+  const [selfTest, setSelfTest] = useState<SelfTestResult>()
   const [check, setCheck] = useState<Check>()
   const [members, setMembers] = useState<readonly string[]>([])
   const checker = useRef<Checker>(undefined)
@@ -83,10 +83,10 @@ export function Verify(): Shown {
   }
   const checkSites = (): void =>
     run(async (verify) => {
-      const { site, pairs } = await ask<LedgerSummary>('v1/ledger')
+      const { site, pairs } = await apiRequest<LedgerSummary>('v1/ledger')
       setMembers(pairs.map((pair) => pair.site))
       const reachable = await Promise.all(
-        pairs.map(async ({ site: other }) => ((await isThere(other)) ? [other] : [])),
+        pairs.map(async ({ site: other }) => ((await isReachable(other)) ? [other] : [])),
       )
       return verifyLive([site, ...reachable.flat()], (sites) => verify(sites.map(siteFiles)))
     })
@@ -104,7 +104,7 @@ export function Verify(): Shown {
     event.preventDefault()
     if (event.dataTransfer) checkFiles(filesDropped(event.dataTransfer.items))
   }
-  const { site, isOffline } = doorNow()!
+  const { site, isOffline } = currentSiteInfo()!
   return (
     <div onDragOver={(event: Event) => event.preventDefault()} onDrop={dropped}>
       <h1>Verify</h1>
@@ -172,7 +172,7 @@ export function Verify(): Shown {
   )
 }
 
-function selfTestText({ right, of }: Judged): string {
+function selfTestText({ right, of }: SelfTestResult): string {
   const consequence = right === of ? '' : ', so it cannot verify ledgers'
   return ` This browser passed ${right} of ${of} signature self-tests${consequence}.`
 }

@@ -3,7 +3,7 @@
 
 import type { LogFiles } from '../../../../protocol/accounting/verify/log-files.ts'
 import type { Progress, VerifyReport } from '../../../../protocol/accounting/verify/verify.ts'
-import { checkLedgers, judgeBrowser, type Judged } from './ledger-check.ts'
+import { checkLedgers, runSelfTest, type SelfTestResult } from './ledger-check.ts'
 
 /** A file read request. `input` is an index into `names`. */
 interface Read {
@@ -19,7 +19,7 @@ export type FromPage =
   | { readonly kind: 'unread'; readonly id: number; readonly problem: string }
 
 export type FromWorker =
-  | { readonly kind: 'judged'; readonly judged: Judged }
+  | { readonly kind: 'judged'; readonly judged: SelfTestResult }
   | ({ readonly kind: 'read' } & Read)
   | { readonly kind: 'progress'; readonly at: Progress }
   | { readonly kind: 'done'; readonly report: VerifyReport }
@@ -66,4 +66,4 @@ page.onmessage = ({ data }) => {
   else response?.reject(new Error(data.problem))
 }
 
-void judgeBrowser().then((judged) => page.postMessage({ kind: 'judged', judged }))
+void runSelfTest().then((judged) => page.postMessage({ kind: 'judged', judged }))

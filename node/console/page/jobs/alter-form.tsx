@@ -5,9 +5,9 @@ import type { DraftResponse, Value } from '../../../http/api/drafts.ts'
 import type { JobDetail } from '../../../http/api/jobs.ts'
 import { plain } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
-import { ask, Refused, signerNow } from '../shared/session.ts'
+import { apiRequest, Refused, currentSigner } from '../shared/session.ts'
 import { draftBody } from '../submit/parsed-draft.ts'
-import { timed } from '../submit/timestamps.ts'
+import { withTimestamps } from '../submit/timestamps.ts'
 import { changes, readChange, type Change } from './changes.ts'
 
 export function AlterForm({
@@ -98,10 +98,10 @@ function Input({
 
 /** Has the daemon parse the options as it would for a submitted job. */
 async function parseOptions(options: Readonly<Record<string, string>>) {
-  const draft = await ask<DraftResponse>('v1/view/draft', {
+  const draft = await apiRequest<DraftResponse>('v1/view/draft', {
     body: draftBody({ script: '#!/bin/sh\n', fileName: 'job', args: '', options }),
   })
   if (!draft.job) return draft
-  const { document, wishes } = timed(draft.job, signerNow().at)
+  const { document, wishes } = withTimestamps(draft.job, currentSigner().at)
   return { ...draft, fields: { ...document, ...wishes } }
 }

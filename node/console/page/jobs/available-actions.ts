@@ -3,7 +3,7 @@
 import type { JobDetail, JobSummary } from '../../../http/api/jobs.ts'
 
 /** The actions defined in protocol/rules/jobs/request.ts. */
-export type Verb =
+export type JobAction =
   | 'hold'
   | 'release'
   | 'alter'
@@ -37,16 +37,16 @@ export const signals: readonly string[] = [
 ]
 
 /** Returns the actions that apply to a job, in display order. */
-export function ordersFor(
+export function actionsFor(
   { state, tasks, endedEpochMs, isOthers }: JobSummary,
   detail?: Pick<JobDetail, 'heldTasks' | 'taskRows'>,
-): readonly Verb[] {
+): readonly JobAction[] {
   if (endedEpochMs !== undefined || isOthers) return []
   const isHeld = state === 'held' || detail?.heldTasks !== undefined
   const waits = tasks.waiting + tasks.queued > 0 && state !== 'held'
   const runs = tasks.running > 0
   const isStopped = detail?.taskRows.some((row) => row.state === 'suspended') === true
-  const actions: readonly (readonly [Verb, boolean])[] = [
+  const actions: readonly (readonly [JobAction, boolean])[] = [
     ['release', isHeld],
     ['hold', waits],
     ['resume', isStopped],

@@ -5,12 +5,12 @@
 
 import type { ChangedJobs } from '../../../http/api/console.ts'
 import type { JobDetail, JobSummary } from '../../../http/api/jobs.ts'
-import { onNews } from '../shared/live.ts'
+import { onJobChanges } from '../shared/live.ts'
 import { linkTo } from '../shared/route.ts'
-import { ask, Refused } from '../shared/session.ts'
+import { apiRequest, Refused } from '../shared/session.ts'
 import { isConcerned } from '../shared/while-visible.ts'
-import { endWords } from './task-text.ts'
-import { constraintEnd, wishedEnds } from './watched-jobs.ts'
+import { endNotification } from './task-text.ts'
+import { setJobWatched, watchedJobs } from './watched-jobs.ts'
 
 /** A hidden page receives no change events, so it polls. */
 const pollIntervalMs = 15_000
@@ -18,15 +18,15 @@ const pollIntervalMs = 15_000
 let isWatching = false
 
 /** Watches jobs until the watch list is empty. */
-export async function tellEnds(): Promise<void> {
+export async function notifyEndedJobs(): Promise<void> {
   if (isWatching) return
   isWatching = true
   try {
     await navigator.locks.request(
       `gridnode ends ${new URL('.', location.href).pathname}`,
       async () => {
-        for (let changed: ChangedJobs | undefined; wishedEnds().length > 0;) {
-          const concerned = wishedEnds().filter((job) => isConcerned(`v1/jobs/${job}`, changed))
+        for (let changed: ChangedJobs | undefined; watchedJobs().length > 0;) {
+          const concerned = watchedJobs().filter((job) => isConcerned(`v1/jobs/${job}`, changed))
           for (const job of concerned) await checkJob(job)
           changed = await nextChanges()
         }
@@ -39,18 +39,18 @@ export async function tellEnds(): Promise<void> {
 
 async function checkJob(id: string): Promise<void> {
   try {
-    const job = await ask<JobDetail>(`v1/jobs/${id}?tasks=0`)
+    const job = await apiRequest<JobDetail>(`v1/jobs/${id}?tasks=0`)
     if (job.endedEpochMs === undefined) return
-    constraintEnd(id, false)
+    setJobWatched(id, false)
     show(job)
   } catch (error) {
     // The job was purged, or now belongs to another user.
-    if (error instanceof Refused && error.code === 'not_found') constraintEnd(id, false)
+    if (error instanceof Refused && error.code === 'not_found') setJobWatched(id, false)
   }
 }
 
 function show(job: JobSummary): void {
-  const { title, body } = endWords(job)
+  const { title, body } = endNotification(job)
   const message = new Notification(title, { body, tag: job.job })
   message.addEventListener('click', () => {
     focus()
@@ -67,6 +67,6 @@ function nextChanges(): Promise<ChangedJobs | undefined> {
       resolve(changed)
     }
     const timer = setTimeout(go, pollIntervalMs)
-    const stop = onNews(go)
+    const stop = onJobChanges(go)
   })
 }

@@ -5,7 +5,7 @@ import type { FailureGroup, JobDetail } from '../../../http/api/jobs.ts'
 import { plain, plural } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { linkTo } from '../shared/route.ts'
-import { taskWords } from './task-text.ts'
+import { describeTask } from './task-text.ts'
 
 const groupsMax = 3
 const rangesCharactersMax = 40
@@ -42,7 +42,7 @@ function Failure({ job, group }: { job: JobDetail; group: FailureGroup }): Shown
   return (
     <section class="failure">
       <p>
-        <b>{who}:</b> {taskWords(first, job.memoryMib)}
+        <b>{who}:</b> {describeTask(first, job.memoryMib)}
       </p>
       {tail && (
         <>

@@ -3,9 +3,9 @@
 import type { JobValues } from '../../../http/api/console.ts'
 import { grouped } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
-import { useAnswer } from '../shared/live.ts'
+import { useResponse } from '../shared/live.ts'
 import { withQuery } from '../shared/route.ts'
-import { states, withWord, wordOf, type Field } from './filter-syntax.ts'
+import { states, withFilterValue, filterValue, type Field } from './filter-syntax.ts'
 
 const pollIntervalMs = 60_000
 
@@ -18,12 +18,12 @@ export function FilterMenus({
   whose: string
   write: (text: string) => void
 }): Shown {
-  const { value } = useAnswer<JobValues>(
+  const { value } = useResponse<JobValues>(
     withQuery('v1/view/jobs/values', { whose }),
     pollIntervalMs,
   )
   const menu = (field: Field, choices: readonly (readonly [string, string])[]): Shown => {
-    const now = wordOf(text, field)
+    const now = filterValue(text, field)
     const isOther = now !== '' && !choices.some(([choice]) => choice === now)
     return (
       <label key={field}>
@@ -32,7 +32,7 @@ export function FilterMenus({
           value={now}
           aria-label={field}
           onChange={(event: Event) =>
-            write(withWord(text, field, (event.target as HTMLSelectElement).value))
+            write(withFilterValue(text, field, (event.target as HTMLSelectElement).value))
           }
         >
           <option value="">any</option>
@@ -55,7 +55,7 @@ export function FilterMenus({
         states.map((state) => [state, state]),
       )}
       {(['site', 'queue', 'project'] as const).map((field) =>
-        (value && value[field].length > 0) || wordOf(text, field) !== ''
+        (value && value[field].length > 0) || filterValue(text, field) !== ''
           ? menu(field, counted(field))
           : '',
       )}

@@ -28,7 +28,7 @@ interface ParsedFilter {
 }
 
 /** Parses filter text. A field without a value is still being typed and is ignored. */
-export function readWords(text: string): ParsedFilter {
+export function parseFilter(text: string): ParsedFilter {
   const asked: Record<string, string> = {}
   let wrong = ''
   const rest = text.replace(
@@ -57,12 +57,12 @@ function statesLike(typed: string): string {
 }
 
 /** Returns the value of a field in the filter text, or ''. */
-export function wordOf(text: string, field: Field): string {
-  return readWords(text).asked[field] ?? ''
+export function filterValue(text: string, field: Field): string {
+  return parseFilter(text).asked[field] ?? ''
 }
 
 /** Returns the filter text with a field replaced. An empty value removes the field. */
-export function withWord(text: string, field: Field, value: string): string {
+export function withFilterValue(text: string, field: Field, value: string): string {
   const rest = text.replace(termPattern, (term, _, not: string, name: string) =>
     not === '' && name.toLowerCase() === field ? '' : term,
   )

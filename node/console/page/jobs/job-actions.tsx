@@ -8,11 +8,11 @@ import { plain, plural } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { Refused } from '../shared/session.ts'
 import { AlterForm } from './alter-form.tsx'
-import { ordersFor, type Verb } from './available-actions.ts'
-import { order, type Constraint } from './job-requests.ts'
-import { AskForm, namesOf } from './request-form.tsx'
+import { actionsFor, type JobAction } from './available-actions.ts'
+import { sendJobRequest, type RequestOptions } from './job-requests.ts'
+import { RequestForm, namesOf } from './request-form.tsx'
 
-const labels: Readonly<Record<Verb, string>> = {
+const labels: Readonly<Record<JobAction, string>> = {
   hold: 'Hold',
   release: 'Release',
   suspend: 'Suspend',
@@ -23,7 +23,7 @@ const labels: Readonly<Record<Verb, string>> = {
   move: 'Move',
   signal: 'Signal',
 }
-const needsConfirmation: readonly Verb[] = ['cancel', 'requeue', 'alter', 'move', 'signal']
+const needsConfirmation: readonly JobAction[] = ['cancel', 'requeue', 'alter', 'move', 'signal']
 
 interface Outcome {
   readonly done?: string
@@ -31,8 +31,8 @@ interface Outcome {
 }
 
 /** @param tasks task ranges; '' for the entire job */
-export function JobOrders({ job, tasks = '' }: { job: JobDetail; tasks?: string }): Shown {
-  const applicable = ordersFor(job, job)
+export function JobActions({ job, tasks = '' }: { job: JobDetail; tasks?: string }): Shown {
+  const applicable = actionsFor(job, job)
   const selection = tasks === '' ? {} : { tasks }
   if (applicable.length === 0) return <span />
   return (
@@ -49,9 +49,9 @@ export function JobOrders({ job, tasks = '' }: { job: JobDetail; tasks?: string 
  * Shows the actions for the jobs selected in a list. Each action is sent only to jobs that it
  * applies to.
  */
-export function ChosenOrders({ jobs }: { jobs: readonly JobSummary[] }): Shown {
+export function SelectedJobActions({ jobs }: { jobs: readonly JobSummary[] }): Shown {
   const applicable = (['release', 'hold', 'requeue', 'move', 'cancel'] as const).filter((verb) =>
-    jobs.some((job) => ordersFor(job).includes(verb)),
+    jobs.some((job) => actionsFor(job).includes(verb)),
   )
   if (applicable.length === 0)
     return <span class="note">no actions available: all have finished</span>
@@ -65,26 +65,26 @@ function Actions({
   alterable,
 }: {
   jobs: readonly JobSummary[]
-  options: Constraint
-  verbs: readonly Verb[]
+  options: RequestOptions
+  verbs: readonly JobAction[]
   /** The job that the Alter button edits. Without it there is no such button. */
   alterable?: JobDetail | undefined
 }): Shown {
   const [outcome, setOutcome] = useState<Outcome>({})
-  const [pending, setPending] = useState<Verb>()
+  const [pending, setPending] = useState<JobAction>()
   const [isBusy, setBusy] = useState(false)
   const dialog = useRef<HTMLDialogElement>(null)
-  const send = async (verb: Verb, more: Constraint = {}): Promise<void> => {
+  const send = async (verb: JobAction, more: RequestOptions = {}): Promise<void> => {
     setBusy(true)
     setOutcome(await sendToAll(jobs, verb, { ...options, ...more }))
     setBusy(false)
   }
-  const press = (verb: Verb): void => {
+  const press = (verb: JobAction): void => {
     if (!needsConfirmation.includes(verb)) return void send(verb)
     setPending(verb)
     dialog.current?.showModal()
   }
-  const confirm = (verb: Verb, more?: Constraint): void => {
+  const confirm = (verb: JobAction, more?: RequestOptions): void => {
     dialog.current?.close()
     void send(verb, more)
   }
@@ -121,14 +121,14 @@ function Actions({
         {pending === 'alter' && alterable ? (
           <AlterForm
             job={alterable}
-            send={(change: Constraint['change']) => confirm('alter', { change: change! })}
+            send={(change: RequestOptions['change']) => confirm('alter', { change: change! })}
           />
         ) : pending === 'move' || pending === 'signal' ? (
-          <AskForm
+          <RequestForm
             verb={pending}
             jobs={jobs}
             tasks={options.tasks}
-            send={(more: Constraint) => confirm(pending, more)}
+            send={(more: RequestOptions) => confirm(pending, more)}
           />
         ) : (
           pending && (
@@ -148,15 +148,15 @@ function Actions({
 /** Sends the action to each job in turn and collects the errors. */
 async function sendToAll(
   jobs: readonly JobSummary[],
-  verb: Verb,
-  selection: Constraint,
+  verb: JobAction,
+  selection: RequestOptions,
 ): Promise<Outcome> {
   const refused: string[] = []
   let [done, detail, code] = [0, '', '']
   for (const job of jobs) {
-    if (jobs.length > 1 && !ordersFor(job).includes(verb)) continue
+    if (jobs.length > 1 && !actionsFor(job).includes(verb)) continue
     try {
-      ;({ detail } = await order(job, verb, selection))
+      ;({ detail } = await sendJobRequest(job, verb, selection))
       done++
     } catch (cause) {
       code = cause instanceof Refused ? cause.code : 'away'
@@ -178,12 +178,12 @@ function Confirmation({
   tasks,
   send,
 }: {
-  verb: Verb
+  verb: JobAction
   jobs: readonly JobSummary[]
   tasks: string | undefined
   send: () => void
 }): Shown {
-  const targets = jobs.filter((job) => jobs.length === 1 || ordersFor(job).includes(verb))
+  const targets = jobs.filter((job) => jobs.length === 1 || actionsFor(job).includes(verb))
   const sum = (of: (counts: JobSummary['tasks']) => number): number =>
     targets.reduce((total, job) => total + of(job.tasks), 0)
   const runs = sum(({ running }) => running)

@@ -5,7 +5,7 @@ import type { JobSummary } from '../../../http/api/jobs.ts'
 import { Ago, JobState, Money, type Column } from '../shared/components.tsx'
 import { plain } from '../shared/format.ts'
 import type { Inside, Shown } from '../shared/html.ts'
-import { choiceOf, choose, isExact } from '../shared/preferences.ts'
+import { preferenceOf, setPreference, isExact } from '../shared/preferences.ts'
 import { linkTo } from '../shared/route.ts'
 import { TaskBar } from './task-bar.tsx'
 
@@ -96,11 +96,11 @@ function detailsLink({ job, name, state, tasks, isOthers }: JobSummary): Inside 
 
 /** Returns the selected columns and the column selector. */
 export function useColumns(hasUsers: boolean): readonly [readonly Column<JobSummary>[], Shown] {
-  const [stored, setStored] = useState(choiceOf(setting) || defaultColumns)
+  const [stored, setStored] = useState(preferenceOf(setting) || defaultColumns)
   const titles = stored.split(',')
   const toggle = (title: string): void => {
     const left = titles.includes(title) ? titles.filter((one) => one !== title) : [...titles, title]
-    choose(setting, left.join(','))
+    setPreference(setting, left.join(','))
     setStored(left.join(','))
   }
   const shown = others.filter(

@@ -23,7 +23,7 @@ const columns: readonly Column<ContractRow>[] = [
 ]
 
 /** Shows a line such as `0.83 of at most 100.00 cr spent, 7.76 reserved, estimated total 3.4`. */
-export function MoneyLine({
+export function CostLine({
   job: { spent, held, budget, costsAbout, refunded },
 }: {
   job: JobDetail
@@ -46,11 +46,11 @@ export function MoneyLine({
   )
 }
 
-export function JobMoney({ job }: { job: JobDetail }): Shown {
+export function JobCost({ job }: { job: JobDetail }): Shown {
   return (
     <>
       <p class="answer">
-        <MoneyLine job={job} />
+        <CostLine job={job} />
       </p>
       {job.contracts.length > 0 ? (
         <Table

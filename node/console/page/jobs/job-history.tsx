@@ -35,7 +35,7 @@ const columnsOf = (user: string): readonly Column<AskedRow>[] => [
   },
 ]
 
-export function JobActs({ job: { user, asked = [] } }: { job: JobDetail }): Shown {
+export function JobHistory({ job: { user, asked = [] } }: { job: JobDetail }): Shown {
   return (
     <Table
       label="job history"

@@ -6,17 +6,17 @@ import { Ago, Command, JobState, ReadOut, Refusal } from '../shared/components.t
 import { age, clockText, noteText, plain } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { later } from '../shared/lazy-page.tsx'
-import { useAnswer } from '../shared/live.ts'
-import { linkTo, type Place } from '../shared/route.ts'
+import { useResponse } from '../shared/live.ts'
+import { linkTo, type PageRoute } from '../shared/route.ts'
 import { jobCommand } from './commands.ts'
-import { JobMoney } from './job-cost.tsx'
+import { JobCost } from './job-cost.tsx'
 import { JobTasks } from './job-tasks.tsx'
 
-const JobOrders = later('JobOrders', () => import('./job-actions.tsx'))
-const JobActs = later('JobActs', () => import('./job-history.tsx'))
+const JobActions = later('JobActions', () => import('./job-actions.tsx'))
+const JobHistory = later('JobHistory', () => import('./job-history.tsx'))
 const Log = later('Log', () => import('./log/log-page.tsx'))
 const Results = later('Results', () => import('./results-page.tsx'))
-const TellEnd = later('TellEnd', () => import('./notify-button.tsx'))
+const NotifyOnEnd = later('NotifyOnEnd', () => import('./notify-button.tsx'))
 const Why = later('Why', () => import('./why-page.tsx'))
 
 function Script({ job }: { job: JobDetail }): Shown {
@@ -28,15 +28,15 @@ function Script({ job }: { job: JobDetail }): Shown {
 }
 
 /** Tabs by route segment. The first tab has none. */
-const tabs: Readonly<Record<string, (props: { job: JobDetail; query: Place['query'] }) => Shown>> =
+const tabs: Readonly<Record<string, (props: { job: JobDetail; query: PageRoute['query'] }) => Shown>> =
   {
     '': JobTasks,
     why: Why,
     log: Log,
     results: Results,
-    money: JobMoney,
+    money: JobCost,
     script: Script,
-    acts: JobActs,
+    acts: JobHistory,
   }
 
 const labels: Readonly<Record<string, string>> = {
@@ -55,9 +55,9 @@ export function JobView({
     query,
   },
 }: {
-  place: Place
+  place: PageRoute
 }): Shown {
-  const { value: job, error } = useAnswer<JobDetail>(`v1/jobs/${id}`)
+  const { value: job, error } = useResponse<JobDetail>(`v1/jobs/${id}`)
   if (error)
     return (
       <>
@@ -102,8 +102,8 @@ export function JobView({
         <ReadOut text={`${job.state}: ${noteText(job)}`} />
         {job.endedEpochMs === undefined && (
           <>
-            <JobOrders job={job} />
-            <TellEnd key={job.job} job={job} />
+            <JobActions job={job} />
+            <NotifyOnEnd key={job.job} job={job} />
           </>
         )}
       </header>

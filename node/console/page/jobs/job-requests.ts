@@ -4,10 +4,10 @@ import type { Value } from '../../../http/api/drafts.ts'
 import type { JobSummary } from '../../../http/api/jobs.ts'
 import type { VerbResponse } from '../../../http/api/requests.ts'
 import { randomHex, signedNote } from '../shared/notes.ts'
-import { ask, signerNow } from '../shared/session.ts'
-import type { Verb } from './available-actions.ts'
+import { apiRequest, currentSigner } from '../shared/session.ts'
+import type { JobAction } from './available-actions.ts'
 
-export interface Constraint {
+export interface RequestOptions {
   /** Task ranges; absent for the entire job. */
   readonly tasks?: string
   readonly signal?: string
@@ -22,12 +22,12 @@ type Target = Pick<JobSummary, 'job' | 'user'>
  *
  * @throws Refused with the daemon's error message
  */
-export async function order(
+export async function sendJobRequest(
   job: Target,
-  verb: Verb,
-  options: Constraint = {},
+  verb: JobAction,
+  options: RequestOptions = {},
 ): Promise<VerbResponse> {
-  const { site, user, key, at } = signerNow()
+  const { site, user, key, at } = currentSigner()
   const { note } = await signedNote(
     'request',
     {
@@ -44,5 +44,5 @@ export async function order(
     },
     { user, key },
   )
-  return ask<VerbResponse>(`v1/view/jobs/${job.job}/order`, { text: note })
+  return apiRequest<VerbResponse>(`v1/view/jobs/${job.job}/order`, { text: note })
 }

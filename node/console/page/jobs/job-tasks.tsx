@@ -9,17 +9,17 @@ import { Ago, Refusal, StateMark, Table, Typed, type Column } from '../shared/co
 import { clockText, grouped, plain } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { later } from '../shared/lazy-page.tsx'
-import { useAnswer } from '../shared/live.ts'
-import { linkTo, withQuery, type Place } from '../shared/route.ts'
+import { useResponse } from '../shared/live.ts'
+import { linkTo, withQuery, type PageRoute } from '../shared/route.ts'
 import { Failures } from './failures.tsx'
-import { MoneyLine } from './job-cost.tsx'
+import { CostLine } from './job-cost.tsx'
 import { memoryText } from './memory-text.ts'
 import { ObstacleAdvice } from './obstacle.tsx'
-import { FailedAgain } from './resubmit-failed.tsx'
+import { ResubmitFailed } from './resubmit-failed.tsx'
 import { TaskFields } from './task-fields.tsx'
-import { causesOf, taskWords } from './task-text.ts'
+import { causesOf, describeTask } from './task-text.ts'
 
-const JobOrders = later('JobOrders', () => import('./job-actions.tsx'))
+const JobActions = later('JobActions', () => import('./job-actions.tsx'))
 
 const states = ['done', 'running', 'returning', 'queued', 'waiting', 'failed', 'cancelled'] as const
 
@@ -28,7 +28,7 @@ const rowsMax = 10
 /** Number of map cells: six rows, or eight on a narrow screen. */
 const fieldsMax = innerWidth < 740 ? 42 : 240
 
-export function JobTasks({ job, query }: { job: JobDetail; query: Place['query'] }): Shown {
+export function JobTasks({ job, query }: { job: JobDetail; query: PageRoute['query'] }): Shown {
   const chosen = rangesIn(query.get('tasks') ?? '')
   const choose = (tasks: string): void => {
     location.hash = linkTo(`jobs/${job.job}`, { tasks })
@@ -106,7 +106,7 @@ function MapOf({
   chosen: string
   choose: (numbers: string) => void
 }): Shown {
-  const { value } = useAnswer<TaskMap>(`v1/view/jobs/${job.job}/map?fields=${fieldsMax}`)
+  const { value } = useResponse<TaskMap>(`v1/view/jobs/${job.job}/map?fields=${fieldsMax}`)
   return value ? <TaskFields map={value} chosen={chosen} choose={choose} /> : <div class="fields" />
 }
 
@@ -130,7 +130,7 @@ function Failed({ job, from }: { job: JobDetail; from: number }): Shown {
       ) : (
         <FailedBeyond job={job} from={from} about={about} />
       )}
-      {!job.isOthers && <FailedAgain job={job} />}
+      {!job.isOthers && <ResubmitFailed job={job} />}
     </>
   )
 }
@@ -145,7 +145,7 @@ function FailedBeyond({
   from: number
   about: string
 }): Shown {
-  const { value, error } = useAnswer<TasksPage>(
+  const { value, error } = useResponse<TasksPage>(
     withQuery(`v1/view/jobs/${job.job}/tasks`, { state: 'failed', from, limit: rowsMax + 1 }),
   )
   return error ? (
@@ -181,12 +181,12 @@ function FailedRows({
 }
 
 function Chosen({ job, numbers }: { job: JobDetail; numbers: string }): Shown {
-  const { value, error } = useAnswer<JobDetail>(`v1/jobs/${job.job}?tasks=${numbers}`)
+  const { value, error } = useResponse<JobDetail>(`v1/jobs/${job.job}?tasks=${numbers}`)
   if (error) return <Refusal error={error} />
   const rows = value?.taskRows ?? []
   return (
     <>
-      {job.endedEpochMs === undefined && <JobOrders job={job} tasks={numbers} />}
+      {job.endedEpochMs === undefined && <JobActions job={job} tasks={numbers} />}
       <Rows job={job} rows={rows} label={`tasks ${numbers}`} />
       {value && rows.length === 0 && (
         <p class="empty">
@@ -236,7 +236,7 @@ function Rows({
             },
           },
         ]),
-    { title: 'details', wide: true, cell: (row) => taskWords(row, job.memoryMib) },
+    { title: 'details', wide: true, cell: (row) => describeTask(row, job.memoryMib) },
   ]
   return (
     <>
@@ -262,7 +262,7 @@ function Facts({ job }: { job: JobDetail }): Shown {
     const memory = peak > 0 ? `, ${memoryText(peak, memoryMib)}` : ''
     facts.push(['used', `${share} % CPU efficiency${memory}`])
   }
-  facts.push(['cost', <MoneyLine job={job} />])
+  facts.push(['cost', <CostLine job={job} />])
   const { requirements, queue, startByEpochMs, deadlineEpochMs, heldTasks, outputs } = job
   if (requirements !== '') facts.push(['requirements', plain(requirements)])
   if (queue !== undefined) facts.push(['queue', queue])

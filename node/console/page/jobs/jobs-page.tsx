@@ -7,25 +7,25 @@ import { Command, Refusal, Table, type Column, type Order } from '../shared/comp
 import { grouped, plain, plural } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { later } from '../shared/lazy-page.tsx'
-import { useAnswer } from '../shared/live.ts'
-import { linkTo, replacePlace, withQuery, type Place } from '../shared/route.ts'
-import { download, signerNow, type Refused } from '../shared/session.ts'
-import { listCommand, readWords } from './filter-syntax.ts'
+import { useResponse } from '../shared/live.ts'
+import { linkTo, replaceRoute, withQuery, type PageRoute } from '../shared/route.ts'
+import { download, currentSigner, type Refused } from '../shared/session.ts'
+import { listCommand, parseFilter } from './filter-syntax.ts'
 import { useColumns } from './job-columns.tsx'
 
 const FilterMenus = later('FilterMenus', () => import('./filter-menus.tsx'))
-const ChosenOrders = later('ChosenOrders', () => import('./job-actions.tsx'))
+const SelectedJobActions = later('SelectedJobActions', () => import('./job-actions.tsx'))
 
 const kinds = ['open', 'failed', 'done', 'cancelled'] as const
 const pageSize = 40
 /** Margin for the site's clock, which is known only to within one round trip. */
 const clockGapMs = 1_000
 
-export function Jobs({ query, seesOthers }: Pick<Place, 'query'> & { seesOthers: boolean }): Shown {
+export function Jobs({ query, seesOthers }: Pick<PageRoute, 'query'> & { seesOthers: boolean }): Shown {
   const [kind, text] = [query.get('kind') ?? '', query.get('like') ?? '']
   const [skip, whose] = [Number(query.get('skip') ?? 0), query.get('whose') ?? '']
   const sort = query.get('sort') ?? ''
-  const { asked: params, wrong } = readWords(text)
+  const { asked: params, wrong } = parseFilter(text)
   const which = { kind, ...params, whose, sort }
   const { page, error, renew } = useRows(
     withQuery('v1/view/jobs', { ...which, skip: skip || '', limit: pageSize }),
@@ -35,9 +35,9 @@ export function Jobs({ query, seesOthers }: Pick<Place, 'query'> & { seesOthers:
   const [hasMenus, showMenus] = useState(false)
   const link = (change: object): string =>
     linkTo('jobs', { kind, like: text, whose, sort, ...change })
-  const write = (like: string): void => replacePlace(link({ like }))
+  const write = (like: string): void => replaceRoute(link({ like }))
   const all = counts ? kinds.reduce((sum, one) => sum + counts[one], 0) : 0
-  const user = whose === 'all' ? '' : signerNow().user
+  const user = whose === 'all' ? '' : currentSigner().user
   const command = wrong === '' ? listCommand({ kind, asked: params, user }) : undefined
   return (
     <>
@@ -188,7 +188,7 @@ function Rows({
           <button type="button" class="link" onClick={() => setChosen([])}>
             clear
           </button>
-          <ChosenOrders jobs={selected} />
+          <SelectedJobActions jobs={selected} />
         </div>
       )}
     </>
@@ -267,7 +267,7 @@ function useRows(url: string): {
   const [, again] = useState(0)
   const begin = (): Listed => ({
     question: url,
-    until: signerNow().at + clockGapMs,
+    until: currentSigner().at + clockGapMs,
     page: undefined,
   })
   const now = useRef<Listed | undefined>(undefined)
@@ -276,7 +276,7 @@ function useRows(url: string): {
   const last = useRef(now.current.page)
   if (now.current.question !== url) now.current = begin()
   const { current } = now
-  const { value, error } = useAnswer<JobsPage>(`${url}&until=${current.until}`, 0, () => {
+  const { value, error } = useResponse<JobsPage>(`${url}&until=${current.until}`, 0, () => {
     const ids = current.page?.rows.map(({ job }) => job) ?? []
     return ids.length === 0 ? '' : `&shown=${ids.join()}`
   })

@@ -4,11 +4,11 @@
 import { useState } from 'preact/hooks'
 import type { JobSummary } from '../../../http/api/jobs.ts'
 import type { Shown } from '../shared/html.ts'
-import { tellEnds } from './ended-jobs.ts'
-import { constraintEnd, wishedEnds } from './watched-jobs.ts'
+import { notifyEndedJobs } from './ended-jobs.ts'
+import { setJobWatched, watchedJobs } from './watched-jobs.ts'
 
-export function TellEnd({ job: { job } }: { job: JobSummary }): Shown {
-  const [isWatched, setWatched] = useState(wishedEnds().includes(job))
+export function NotifyOnEnd({ job: { job } }: { job: JobSummary }): Shown {
+  const [isWatched, setWatched] = useState(watchedJobs().includes(job))
   const [problem, setProblem] = useState('')
   const change = async (event: Event): Promise<void> => {
     const { checked } = event.target as HTMLInputElement
@@ -17,8 +17,8 @@ export function TellEnd({ job: { job } }: { job: JobSummary }): Shown {
     setWatched(checked && why === '')
     // Resets the checkbox directly, because unchanged state does not trigger a render.
     if (why !== '') (event.target as HTMLInputElement).checked = false
-    constraintEnd(job, checked && why === '')
-    void tellEnds()
+    setJobWatched(job, checked && why === '')
+    void notifyEndedJobs()
   }
   return (
     <>

@@ -3,8 +3,8 @@
 import type { JobSummary } from '../../../http/api/jobs.ts'
 import { plain, plural } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
-import { ordersFor, signals } from './available-actions.ts'
-import type { Constraint } from './job-requests.ts'
+import { actionsFor, signals } from './available-actions.ts'
+import type { RequestOptions } from './job-requests.ts'
 import { movedText } from './moved-text.ts'
 
 const namesMax = 10
@@ -14,7 +14,7 @@ export function namesOf(jobs: readonly JobSummary[]): string {
   return `${names.join(', ')}${jobs.length > namesMax ? ' …' : ''}`
 }
 
-export function AskForm({
+export function RequestForm({
   verb,
   jobs,
   tasks,
@@ -23,11 +23,11 @@ export function AskForm({
   verb: 'move' | 'signal'
   jobs: readonly JobSummary[]
   tasks: string | undefined
-  send: (options: Constraint) => void
+  send: (options: RequestOptions) => void
 }): Shown {
   const isMove = verb === 'move'
   const label = isMove ? 'Move' : 'Signal'
-  const targets = jobs.filter((job) => ordersFor(job).includes('move'))
+  const targets = jobs.filter((job) => actionsFor(job).includes('move'))
   const what =
     tasks !== undefined
       ? `tasks ${tasks}`

@@ -8,18 +8,18 @@ import { Refusal } from '../shared/components.tsx'
 import { plural, grouped } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { linkTo, withQuery } from '../shared/route.ts'
-import { ask, Refused } from '../shared/session.ts'
+import { apiRequest, Refused } from '../shared/session.ts'
 import { moreMemoryMib } from './memory-text.ts'
-import { againQuery, isForMemory, longerQuery, peakOf } from './resubmit-tasks.ts'
+import { resubmitQuery, isOutOfMemory, longerQuery, peakOf } from './resubmit-tasks.ts'
 
 /** The daemon's page size limit, and the maximum number of pages requested. */
 const [rowsMax, pagesMax] = [200, 100]
 
-export function FailedAgain({ job }: { job: JobDetail }): Shown {
+export function ResubmitFailed({ job }: { job: JobDetail }): Shown {
   const [problem, setProblem] = useState<Refused>()
   const { failed, total } = job.tasks
   const known = job.taskRows.filter(({ state }) => state === 'failed')
-  const large = known.filter(isForMemory)
+  const large = known.filter(isOutOfMemory)
   const slow = known.filter(isTimeout)
   const go = async (more?: 'memory' | 'walltime'): Promise<void> => {
     try {
@@ -28,7 +28,7 @@ export function FailedAgain({ job }: { job: JobDetail }): Shown {
         'submit',
         more === 'walltime'
           ? longerQuery(job, rows.filter(isTimeout))
-          : againQuery(job, more === 'memory' ? rows.filter(isForMemory) : rows, more === 'memory'),
+          : resubmitQuery(job, more === 'memory' ? rows.filter(isOutOfMemory) : rows, more === 'memory'),
       )
     } catch (cause) {
       setProblem(
@@ -74,7 +74,7 @@ async function allFailed(job: string): Promise<readonly TaskRow[]> {
   const rows: TaskRow[] = []
   let from: number | undefined = 0
   for (let page = 0; page < pagesMax && from !== undefined; page++) {
-    const response: TasksPage = await ask<TasksPage>(
+    const response: TasksPage = await apiRequest<TasksPage>(
       withQuery(`v1/view/jobs/${job}/tasks`, { state: 'failed', from, limit: rowsMax }),
     )
     rows.push(...response.rows)

@@ -6,12 +6,12 @@ import type { Obstacle } from '../../../../protocol/rules/jobs/wait-reason.ts'
 import type { JobDetail, TaskRow } from '../../../http/api/jobs.ts'
 import { moreMemoryMib } from './memory-text.ts'
 
-export function isForMemory(task: Pick<TaskRow, 'state' | 'reason' | 'detail'>): boolean {
+export function isOutOfMemory(task: Pick<TaskRow, 'state' | 'reason' | 'detail'>): boolean {
   return taskReasonOf(task) === 'memory'
 }
 
 /** Returns the URL parameters that prefill the submit form with these tasks. */
-export function againQuery(
+export function resubmitQuery(
   { job, tasks, memoryMib }: Pick<JobDetail, 'job' | 'tasks' | 'memoryMib'>,
   rows: readonly TaskRow[],
   hasMore: boolean,
@@ -28,7 +28,7 @@ export function longerQuery(
   job: Pick<JobDetail, 'job' | 'tasks' | 'memoryMib' | 'walltimeSeconds'>,
   rows: readonly TaskRow[],
 ): Readonly<Record<string, string>> {
-  return { ...againQuery(job, rows, false), walltime: durationOption(2 * job.walltimeSeconds) }
+  return { ...resubmitQuery(job, rows, false), walltime: durationOption(2 * job.walltimeSeconds) }
 }
 
 /** Returns the form option that removes an obstacle, or undefined if no smaller request does. */

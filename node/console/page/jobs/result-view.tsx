@@ -7,7 +7,7 @@ import type { ResultFile } from '../../../http/api/jobs.ts'
 import { Refusal } from '../shared/components.tsx'
 import { plain } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
-import { askBytes, Refused } from '../shared/session.ts'
+import { requestBytes, Refused } from '../shared/session.ts'
 
 const textBytesMax = 256 * 1024
 const imageBytesMax = 20 * 1024 * 1024
@@ -78,11 +78,11 @@ async function loadPreview(
   { sizeBytes }: ResultFile,
   signal: AbortSignal,
 ): Promise<Preview> {
-  const first = await askBytes(path, textBytesMax, signal)
+  const first = await requestBytes(path, textBytesMax, signal)
   const start = String.fromCharCode(...first.subarray(0, 16))
   const [type] = imageTypes.find(([, known]) => known.test(start)) ?? []
   if (type !== undefined && sizeBytes <= imageBytesMax) {
-    const all = sizeBytes <= first.length ? first : await askBytes(path, imageBytesMax, signal)
+    const all = sizeBytes <= first.length ? first : await requestBytes(path, imageBytesMax, signal)
     return { kind: 'picture', url: URL.createObjectURL(new Blob([all], { type })) }
   }
   if (type !== undefined || first.includes(0)) return { kind: 'other' }

@@ -7,14 +7,14 @@ import type { JobDetail, ResultFile } from '../../../http/api/jobs.ts'
 import { Refusal, Table, Typed, type Column } from '../shared/components.tsx'
 import { plain, plural } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
-import { useAnswer } from '../shared/live.ts'
-import { linkTo, withQuery, type Place } from '../shared/route.ts'
+import { useResponse } from '../shared/live.ts'
+import { linkTo, withQuery, type PageRoute } from '../shared/route.ts'
 import { download, Refused } from '../shared/session.ts'
 import { ResultView } from './result-view.tsx'
 
-export function Results({ job, query }: { job: JobDetail; query: Place['query'] }): Shown {
+export function Results({ job, query }: { job: JobDetail; query: PageRoute['query'] }): Shown {
   const from = Number(query.get('from') ?? 0) || ''
-  const { value, error } = useAnswer<ResultsPage>(
+  const { value, error } = useResponse<ResultsPage>(
     withQuery(`v1/view/jobs/${job.job}/results`, { from }),
   )
   const [problem, setProblem] = useState<Refused>()

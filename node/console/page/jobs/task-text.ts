@@ -5,14 +5,14 @@ import { taskReasonOf } from '../../../../protocol/rules/jobs/legacy-reasons.ts'
 import { exitCodeText } from '../../../../protocol/rules/jobs/task-reason.ts'
 import type { JobSummary, TaskRow } from '../../../http/api/jobs.ts'
 import { grouped, noteText, plain, plural } from '../shared/format.ts'
-import { isForMemory } from './resubmit-tasks.ts'
+import { isOutOfMemory } from './resubmit-tasks.ts'
 
 const causesMax = 3
 
 /** @param memoryMib the memory that the task requested */
-export function taskWords(row: TaskRow, memoryMib: number): string {
+export function describeTask(row: TaskRow, memoryMib: number): string {
   const { exitCode, detail = '', memoryBytesPeak: peak = 0 } = row
-  if (isForMemory(row)) {
+  if (isOutOfMemory(row)) {
     const took = peak > 0 ? `used ${formatBytes(peak)}, ` : ''
     return `out of memory: ${took}requested ${formatBytes(memoryMib * 2 ** 20)}`
   }
@@ -26,7 +26,7 @@ export function taskWords(row: TaskRow, memoryMib: number): string {
 /** Summarizes the most frequent causes, such as `2 out of memory, 1 exit code 3`. */
 export function causesOf(failed: readonly TaskRow[]): string {
   const causes = Map.groupBy(failed, (row) =>
-    isForMemory(row)
+    isOutOfMemory(row)
       ? 'out of memory'
       : (row.exitCode ?? 0) > 0
         ? `exit code ${row.exitCode}`
@@ -40,7 +40,7 @@ export function causesOf(failed: readonly TaskRow[]): string {
 }
 
 /** Returns the text of a browser notification, such as `sweep: 3 of 1,000 tasks failed`. */
-export function endWords({ job, name, state, note, tasks }: JobSummary): {
+export function endNotification({ job, name, state, note, tasks }: JobSummary): {
   readonly title: string
   readonly body: string
 } {

@@ -5,12 +5,12 @@ const watchedJobsMax = 50
 /** console-page.tsx searches local storage for this prefix. */
 const setting = (): string => `gridnode tell ${new URL('.', location.href).pathname}`
 
-export function wishedEnds(): readonly string[] {
+export function watchedJobs(): readonly string[] {
   return (localStorage.getItem(setting()) ?? '').split(' ').filter((job) => job !== '')
 }
 
-export function constraintEnd(job: string, isWatched: boolean): void {
-  const others = wishedEnds().filter((one) => one !== job)
+export function setJobWatched(job: string, isWatched: boolean): void {
+  const others = watchedJobs().filter((one) => one !== job)
   const watched = [...others, ...(isWatched ? [job] : [])].slice(-watchedJobsMax)
   if (watched.length === 0) localStorage.removeItem(setting())
   else localStorage.setItem(setting(), watched.join(' '))

@@ -7,14 +7,14 @@ import type { JobDetail, WhyResponse, WhyRow } from '../../../http/api/jobs.ts'
 import { Money, Refusal, Table, type Column } from '../shared/components.tsx'
 import { clockText, credits, plain, plural, sentence } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
-import { useAnswer } from '../shared/live.ts'
+import { useResponse } from '../shared/live.ts'
 import { policyRows, type PolicyRow } from './policies.ts'
-import { answerOf } from './why-text.ts'
+import { describeRound } from './why-text.ts'
 
 type Round = WhyResponse['rounds'][number]
 
 export function Why({ job }: { job: JobDetail }): Shown {
-  const { value, error } = useAnswer<WhyResponse>(`v1/jobs/${job.job}/why`)
+  const { value, error } = useResponse<WhyResponse>(`v1/jobs/${job.job}/why`)
   if (error) return <Refusal error={error} />
   if (!value) return <span />
   const [last, ...earlier] = value.rounds.toReversed()
@@ -22,7 +22,7 @@ export function Why({ job }: { job: JobDetail }): Shown {
     <>
       <p class="answer">
         {last
-          ? answerOf(last, laterOf(job, value))
+          ? describeRound(last, laterOf(job, value))
           : 'No bids have been requested yet. The job is pending only for the reason shown above.'}
       </p>
       {(value.givenBack ?? [])

@@ -5,7 +5,7 @@ import type { WhyResponse, WhyRow } from '../../../http/api/jobs.ts'
 import { credits, grouped, plural } from '../shared/format.ts'
 
 /** @param later the number of tasks that followed the first ones as slots became free */
-export function answerOf(
+export function describeRound(
   { rows, policy, closedEpochMs }: WhyResponse['rounds'][number],
   later = 0,
 ): string {

@@ -6,8 +6,8 @@ import type { NoticesResponse } from '../../../http/api/users.ts'
 import { Refusal, Typed } from '../shared/components.tsx'
 import { plain } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
-import { useAnswer } from '../shared/live.ts'
-import { ask, Refused } from '../shared/session.ts'
+import { useResponse } from '../shared/live.ts'
+import { apiRequest, Refused } from '../shared/session.ts'
 
 const eventLabels: Readonly<Record<NoticeKind, string>> = {
   start: 'starts',
@@ -17,8 +17,8 @@ const eventLabels: Readonly<Record<NoticeKind, string>> = {
   budget: 'has spent most of its budget',
 }
 
-export function UsualMail({ user }: { user: string }): Shown {
-  const { value, error } = useAnswer<NoticesResponse>('v1/view/notices')
+export function MailDefaults({ user }: { user: string }): Shown {
+  const { value, error } = useResponse<NoticesResponse>('v1/view/notices')
   const [outcome, setOutcome] = useState<string | Refused>('')
   if (error) return <Refusal error={error} />
   if (!value) return <p />
@@ -34,7 +34,7 @@ export function UsualMail({ user }: { user: string }): Shown {
     event.preventDefault()
     const form = new FormData(event.target as HTMLFormElement)
     const [notify, to] = [form.getAll('notify'), (form.get('to') as string | null)?.trim()]
-    ask('v1/view/notices', { body: { notify, ...(to && { notify_to: to }) } }).then(
+    apiRequest('v1/view/notices', { body: { notify, ...(to && { notify_to: to }) } }).then(
       () => setOutcome('Saved. This applies to jobs that you submit from now on.'),
       (cause: unknown) =>
         setOutcome(

@@ -6,12 +6,12 @@ import type { AccountResponse, KeyRow } from '../../../http/api/users.ts'
 import { Command, Refusal, Table, type Column } from '../shared/components.tsx'
 import { clockText, plain } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
-import { hasKeys, turnKeys } from '../shared/keys.tsx'
-import { useAnswer } from '../shared/live.ts'
+import { hasShortcuts, setShortcuts } from '../shared/keys.tsx'
+import { useResponse } from '../shared/live.ts'
 import { randomHex, signedNote } from '../shared/notes.ts'
-import { choiceOf, choose, showColors } from '../shared/preferences.ts'
-import { ask, Refused, signerNow } from '../shared/session.ts'
-import { UsualMail } from './mail-defaults.tsx'
+import { preferenceOf, setPreference, applyTheme } from '../shared/preferences.ts'
+import { apiRequest, Refused, currentSigner } from '../shared/session.ts'
+import { MailDefaults } from './mail-defaults.tsx'
 
 const keyTypes: Readonly<Record<KeyRow['how'], string>> = {
   login: 'local login',
@@ -21,7 +21,7 @@ const keyTypes: Readonly<Record<KeyRow['how'], string>> = {
 }
 
 export function Me(): Shown {
-  const { value, error } = useAnswer<AccountResponse>('v1/view/account')
+  const { value, error } = useResponse<AccountResponse>('v1/view/account')
   const [left, setLeft] = useState<AccountResponse>()
   const [problem, setProblem] = useState<Refused>()
   const take = async (...rows: readonly KeyRow[]): Promise<void> => {
@@ -42,7 +42,7 @@ export function Me(): Shown {
       </>
     )
   if (!value) return <h1>Profile</h1>
-  const own = signerNow().key.publicKey
+  const own = currentSigner().key.publicKey
   const isLeft = ({ key }: KeyRow): boolean => !left || left.keys.some((one) => one.key === key)
   const columns: readonly Column<KeyRow>[] = [
     { title: 'key', cell: ({ key }) => <code>{key.slice(0, 8)}</code> },
@@ -83,7 +83,7 @@ export function Me(): Shown {
       )}
       {problem && <Refusal error={problem} />}
       <h2>Mail</h2>
-      <UsualMail user={value.user} />
+      <MailDefaults user={value.user} />
       <h2>Theme</h2>
       <Colors />
       <h2>Keyboard</h2>
@@ -142,7 +142,7 @@ function RevokeButton({
 }
 
 function Colors(): Shown {
-  const [now, setNow] = useState(choiceOf('colours'))
+  const [now, setNow] = useState(preferenceOf('colours'))
   return (
     <fieldset>
       <legend class="unseen">theme</legend>
@@ -159,8 +159,8 @@ function Colors(): Shown {
             name="colours"
             checked={now === name}
             onChange={() => {
-              choose('colours', name)
-              showColors()
+              setPreference('colours', name)
+              applyTheme()
               setNow(name)
             }}
           />{' '}
@@ -176,8 +176,8 @@ function SingleKeys(): Shown {
     <label>
       <input
         type="checkbox"
-        defaultChecked={hasKeys()}
-        onChange={(event: Event) => turnKeys((event.target as HTMLInputElement).checked)}
+        defaultChecked={hasShortcuts()}
+        onChange={(event: Event) => setShortcuts((event.target as HTMLInputElement).checked)}
       />{' '}
       enable single-key shortcuts, such as / to search
     </label>
@@ -185,7 +185,7 @@ function SingleKeys(): Shown {
 }
 
 async function removeKey(key: string): Promise<AccountResponse> {
-  const { site, user, key: own, at } = signerNow()
+  const { site, user, key: own, at } = currentSigner()
   const { note } = await signedNote(
     'request',
     {
@@ -201,5 +201,5 @@ async function removeKey(key: string): Promise<AccountResponse> {
     },
     { user, key: own },
   )
-  return ask<AccountResponse>('v1/view/account', { text: note })
+  return apiRequest<AccountResponse>('v1/view/account', { text: note })
 }

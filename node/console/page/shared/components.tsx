@@ -3,7 +3,7 @@
 import type { InputHTMLAttributes } from 'preact'
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { JobSummary } from '../../../http/api/jobs.ts'
-import { age, credits, hundredths, noteText, signs, wholeDate, type State } from './format.ts'
+import { age, credits, hundredths, noteText, signs, fullDate, type State } from './format.ts'
 import type { Inside, Shown } from './html.ts'
 import { isExact } from './preferences.ts'
 import type { Refused } from './session.ts'
@@ -55,9 +55,9 @@ export function Money({ amount }: { amount: string }): Shown {
 
 /** Shows an age, such as `12m`. The tooltip and the exact values setting show the full date. */
 export function Ago({ at, until }: { at: number; until?: number | undefined }): Shown {
-  const date = isExact() && ` (${until === undefined ? '' : 'from '}${wholeDate(at)})`
+  const date = isExact() && ` (${until === undefined ? '' : 'from '}${fullDate(at)})`
   return (
-    <time dateTime={new Date(at).toISOString()} title={wholeDate(at)}>
+    <time dateTime={new Date(at).toISOString()} title={fullDate(at)}>
       {age(at, until)}
       {date}
     </time>

@@ -24,7 +24,7 @@ export const signs: Readonly<Record<State, string>> = {
 let isExact = false
 
 /** Enables or disables exact values: unrounded amounts and full timestamps. */
-export function wordExactly(isOn: boolean): void {
+export function setExactValues(isOn: boolean): void {
   isExact = isOn
 }
 
@@ -75,7 +75,7 @@ export function age(sinceEpochMs: number, untilEpochMs = Date.now()): string {
 const two = (value: number): string => String(value).padStart(2, '0')
 
 /** Formats a timestamp in local time, such as `2026-11-20 11:51:43`. */
-export function wholeDate(epochMs: number): string {
+export function fullDate(epochMs: number): string {
   const at = new Date(epochMs)
   return (
     `${at.getFullYear()}-${two(at.getMonth() + 1)}-${two(at.getDate())} ${two(at.getHours())}:` +
@@ -85,9 +85,9 @@ export function wholeDate(epochMs: number): string {
 
 /** Formats a time as `11:51` if it is today, and otherwise with its date. */
 export function clockText(epochMs: number): string {
-  const text = wholeDate(epochMs)
+  const text = fullDate(epochMs)
   if (isExact) return text
-  return wholeDate(Date.now()).slice(0, 10) === text.slice(0, 10)
+  return fullDate(Date.now()).slice(0, 10) === text.slice(0, 10)
     ? text.slice(11, 16)
     : text.slice(0, 16)
 }

@@ -4,7 +4,7 @@
 import { useEffect, useRef } from 'preact/hooks'
 import type { Shown } from './html.ts'
 import { linkTo } from './route.ts'
-import { placeOf } from './search-target.ts'
+import { searchTarget } from './search-target.ts'
 
 export function GoTo({
   pages,
@@ -20,7 +20,7 @@ export function GoTo({
     const { elements } = event.target as HTMLFormElement
     const typed = (elements.namedItem('where') as HTMLInputElement).value.trim()
     if (typed === '') return
-    const { path, like } = placeOf(typed, pages)
+    const { path, like } = searchTarget(typed, pages)
     location.hash = linkTo(path, { like })
   }
   return (

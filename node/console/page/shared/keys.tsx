@@ -2,15 +2,15 @@
 
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { Shown } from './html.ts'
-import { choiceOf, choose, isExact } from './preferences.ts'
+import { preferenceOf, setPreference, isExact } from './preferences.ts'
 
 const setting = 'single keys'
 const goMs = 1_500
 
-export const hasKeys = (): boolean => choiceOf(setting) !== 'off'
+export const hasShortcuts = (): boolean => preferenceOf(setting) !== 'off'
 
-export function turnKeys(isOn: boolean): void {
-  choose(setting, isOn ? '' : 'off')
+export function setShortcuts(isOn: boolean): void {
+  setPreference(setting, isOn ? '' : 'off')
 }
 
 const shortcuts = [
@@ -27,9 +27,9 @@ const shortcuts = [
  * @param redraw renders the page again
  */
 export function Keys({ search, redraw }: { search: () => void; redraw: () => void }): Shown {
-  const [isOn, setOn] = useState(hasKeys)
+  const [isOn, setOn] = useState(hasShortcuts)
   const toggleExact = (): void => {
-    choose('exact', isExact() ? '' : 'on')
+    setPreference('exact', isExact() ? '' : 'on')
     redraw()
   }
   const dialog = useRef<HTMLDialogElement>(null)
@@ -37,7 +37,7 @@ export function Keys({ search, redraw }: { search: () => void; redraw: () => voi
     let prefixEpochMs = 0
     const press = (event: KeyboardEvent): void => {
       const isTyping = (event.target as Element).matches('input, textarea, select, dialog *')
-      if (!hasKeys() || isTyping || event.ctrlKey || event.metaKey || event.altKey) return
+      if (!hasShortcuts() || isTyping || event.ctrlKey || event.metaKey || event.altKey) return
       const isGo = Date.now() - prefixEpochMs < goMs
       prefixEpochMs = event.key === 'g' ? Date.now() : 0
       if (event.key === '?') dialog.current?.showModal()
@@ -54,7 +54,7 @@ export function Keys({ search, redraw }: { search: () => void; redraw: () => voi
   }, [])
   const toggle = (event: Event): void => {
     const { checked } = event.target as HTMLInputElement
-    turnKeys(checked)
+    setShortcuts(checked)
     setOn(checked)
   }
   return (

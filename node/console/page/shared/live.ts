@@ -8,10 +8,10 @@
 import { useEffect, useLayoutEffect, useState } from 'preact/hooks'
 import type { ChangedJobs, ChangesResponse, SessionResponse } from '../../../http/api/console.ts'
 import { withQuery } from './route.ts'
-import { ask, Refused } from './session.ts'
-import { ageMaxMs, restMs, whileSeen } from './while-visible.ts'
+import { apiRequest, Refused } from './session.ts'
+import { ageMaxMs, restMs, whileVisible } from './while-visible.ts'
 
-export interface Answered<Body> {
+export interface ResponseState<Body> {
   readonly value?: Body
   readonly error?: Refused
 }
@@ -50,7 +50,7 @@ export async function watchChanges({ at = '' }: SessionResponse): Promise<never>
   if (latest.at === '') [latest, shownAt] = [{ ...latest, at }, at]
   channel.addEventListener('message', ({ data }) => receive(data as Update))
   document.addEventListener('visibilitychange', () => receive(latest))
-  return whileSeen(document, (signal) =>
+  return whileVisible(document, (signal) =>
     navigator.locks.request(channelName, { signal }, () => pollChanges(signal)),
   )
 }
@@ -66,7 +66,7 @@ async function pollChanges(signal: AbortSignal): Promise<never> {
       const wait = latest.at === '' ? '' : waitSeconds
       const params = { wait, since: latest.at, pages: await visiblePageCount() }
       const requestedMs = performance.now()
-      const { at, jobs } = await ask<ChangesResponse>(withQuery('v1/view/changes', params), {
+      const { at, jobs } = await apiRequest<ChangesResponse>(withQuery('v1/view/changes', params), {
         signal,
       })
       notify({ at, since: latest.at, jobs, lostSinceEpochMs: 0 })
@@ -101,7 +101,7 @@ function receive(update: Update): void {
 }
 
 /** Refreshes all displayed data immediately, after an action that changes it. */
-export function lookAgain(): void {
+export function refreshNow(): void {
   for (const notify of listeners) notify(undefined, true)
 }
 
@@ -127,13 +127,13 @@ function setDisconnectedSince(sinceEpochMs: number): void {
 }
 
 /** Subscribes to job changes while the page is visible. Returns a function that unsubscribes. */
-export function onNews(notify: (jobs?: ChangedJobs) => void): () => void {
+export function onJobChanges(notify: (jobs?: ChangedJobs) => void): () => void {
   listeners.add(notify)
   return () => void listeners.delete(notify)
 }
 
 /** Returns the time since which the daemon has been unreachable, or 0 if it is reachable. */
-export function useLoss(): number {
+export function useDisconnectedSince(): number {
   const [since, setSince] = useState(lostSinceEpochMs)
   useEffect(() => {
     const notify = (): void => setSince(lostSinceEpochMs)
@@ -150,12 +150,12 @@ export function useLoss(): number {
  * also the minimum interval
  * @param more returns extra query parameters to append at request time
  */
-export function useAnswer<Body>(
+export function useResponse<Body>(
   path: string,
   everyMs = 0,
   more = (): string => '',
-): Answered<Body> {
-  const [state, setState] = useState<Answered<Body> & { readonly path: string }>({ path })
+): ResponseState<Body> {
+  const [state, setState] = useState<ResponseState<Body> & { readonly path: string }>({ path })
   // Sends the request before the page is painted, so that both overlap.
   useLayoutEffect(() => {
     const stop = new AbortController()
@@ -167,7 +167,7 @@ export function useAnswer<Body>(
       while (isStale && !stop.signal.aborted) {
         isStale = false
         try {
-          const value = await ask<Body>(`${path}${more()}`, { signal: stop.signal })
+          const value = await apiRequest<Body>(`${path}${more()}`, { signal: stop.signal })
           respondedMs = performance.now()
           if (!stop.signal.aborted) setState({ path, value })
         } catch (error) {

@@ -2,32 +2,32 @@
 // different port and browser storage is per port. The browser's copy applies until the daemon
 // responds, so that the theme does not flash on reload.
 
-import { ask, whoNow } from './session.ts'
+import { apiRequest, currentSession } from './session.ts'
 
 /** Preferences changed since the page was loaded. */
 const chosen = new Map<string, string>()
 
 /** Returns a preference, or '' if it is not set. */
-export function choiceOf(name: string): string {
+export function preferenceOf(name: string): string {
   return (
     chosen.get(name) ??
-    (whoNow()?.choices ? whoNow()!.choices![name] : localStorage.getItem(`gridnode ${name}`)) ??
+    (currentSession()?.choices ? currentSession()!.choices![name] : localStorage.getItem(`gridnode ${name}`)) ??
     ''
   )
 }
 
 /** Sets a preference; '' resets it. */
-export function choose(name: string, value: string): void {
+export function setPreference(name: string, value: string): void {
   chosen.set(name, value)
   localStorage.setItem(`gridnode ${name}`, value)
   // An auditor's preferences stay in the browser. A failure to store one is harmless.
-  if (whoNow()?.choices) void ask('v1/view/choices', { body: { name, value } }).catch(() => {})
+  if (currentSession()?.choices) void apiRequest('v1/view/choices', { body: { name, value } }).catch(() => {})
 }
 
 /** Whether full dates and unrounded amounts are shown, for users who cannot use tooltips. */
-export const isExact = (): boolean => choiceOf('exact') === 'on'
+export const isExact = (): boolean => preferenceOf('exact') === 'on'
 
 /** Applies the light or dark theme, or the system default. */
-export function showColors(): void {
-  document.documentElement.dataset['colours'] = choiceOf('colours')
+export function applyTheme(): void {
+  document.documentElement.dataset['colours'] = preferenceOf('colours')
 }

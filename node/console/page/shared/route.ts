@@ -3,7 +3,7 @@
 import { useEffect, useState } from 'preact/hooks'
 import type { SessionResponse } from '../../../http/api/console.ts'
 
-export interface Place {
+export interface PageRoute {
   /** Path segments: `#/jobs/3db7/log` gives jobs, 3db7, log. */
   readonly words: readonly string[]
   readonly query: URLSearchParams
@@ -11,11 +11,11 @@ export interface Place {
 
 /** The props that every page receives. */
 export interface PageProps {
-  readonly place: Place
+  readonly place: PageRoute
   readonly who: SessionResponse
 }
 
-function currentRoute(): Place {
+function currentRoute(): PageRoute {
   const [path = '', query] = location.hash.replace(/^#\/?/, '').split('?')
   return {
     words: path.split('/').filter((segment) => segment !== ''),
@@ -23,7 +23,7 @@ function currentRoute(): Place {
   }
 }
 
-export function usePlace(): Place {
+export function useRoute(): PageRoute {
   const [route, setRoute] = useState(currentRoute)
   useEffect(() => {
     const update = (): void => setRoute(currentRoute())
@@ -49,7 +49,7 @@ export function withQuery(path: string, query: Query): string {
 }
 
 /** Navigates without adding a history entry, for use while the user types. */
-export function replacePlace(link: string): void {
+export function replaceRoute(link: string): void {
   history.replaceState(null, '', link)
   dispatchEvent(new HashChangeEvent('hashchange'))
 }

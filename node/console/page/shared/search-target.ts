@@ -13,7 +13,7 @@ interface SearchTarget {
 }
 
 /** @param pages the first route segment of each page */
-export function placeOf(typed: string, pages: readonly string[]): SearchTarget {
+export function searchTarget(typed: string, pages: readonly string[]): SearchTarget {
   const lower = typed.toLowerCase()
   const word = pageAliases.get(lower) ?? lower
   const page = pages.find((one) => one === word) ?? pages.find((one) => one === `${word}s`)

@@ -25,13 +25,13 @@ let ownKeyNow: BrowserKey | undefined
 /** How far the site's clock is ahead of this machine's. */
 let aheadMs = 0
 
-export const doorNow = (): DoorResponse | undefined => siteInfo
+export const currentSiteInfo = (): DoorResponse | undefined => siteInfo
 
 /** Returns the current session, if logged in. */
-export const whoNow = (): SessionResponse | undefined => session
+export const currentSession = (): SessionResponse | undefined => session
 
 /** Returns the identity and key with which this page signs jobs and job requests. */
-export function signerNow(): {
+export function currentSigner(): {
   readonly site: string
   readonly user: string
   readonly key: BrowserKey
@@ -102,7 +102,7 @@ async function open(code: string): Promise<SessionResponse> {
 }
 
 /** Sends a request to the daemon. An expired session is renewed with the browser's key. */
-export async function ask<Body>(path: string, options: SendOptions = {}): Promise<Body> {
+export async function apiRequest<Body>(path: string, options: SendOptions = {}): Promise<Body> {
   if (!session) await logIn()
   try {
     return await send<Body>(path, options)
@@ -114,12 +114,12 @@ export async function ask<Body>(path: string, options: SendOptions = {}): Promis
 }
 
 /** Downloads at most the first `bytesMax` bytes of a file. */
-export async function askBytes(
+export async function requestBytes(
   path: string,
   bytesMax: number,
   signal: AbortSignal,
 ): Promise<Uint8Array<ArrayBuffer>> {
-  const { ticket } = await ask<TicketResponse>('v1/ticket', { body: { path }, signal })
+  const { ticket } = await apiRequest<TicketResponse>('v1/ticket', { body: { path }, signal })
   const response = await fetch(`d/${ticket}/part`, { signal })
   if (!response.ok || !response.body) {
     const { code, message } = ((await response.json()) as ApiError).error
@@ -149,7 +149,7 @@ interface SendOptions {
 
 /** Streams a response from the daemon to a downloaded file. */
 export async function download(path: string, name: string): Promise<void> {
-  const { ticket } = await ask<TicketResponse>('v1/ticket', { body: { path } })
+  const { ticket } = await apiRequest<TicketResponse>('v1/ticket', { body: { path } })
   const link = document.createElement('a')
   link.href = `d/${ticket}/${encodeURIComponent(name)}`
   link.download = name

@@ -53,7 +53,7 @@ interface Page {
  * Runs `work` once the page is visible. Aborts it when the page is hidden and restarts it
  * afterward.
  */
-export async function whileSeen<Result>(
+export async function whileVisible<Result>(
   page: Page,
   work: (signal: AbortSignal) => Promise<Result>,
   signal?: AbortSignal,

@@ -3,13 +3,13 @@
 import { useState } from 'preact/hooks'
 import type { ActRow, ActsPage } from '../../../http/api/console.ts'
 import { Command, Refusal, Table, type Column } from '../shared/components.tsx'
-import { plain, wholeDate } from '../shared/format.ts'
+import { plain, fullDate } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
-import { useAnswer } from '../shared/live.ts'
+import { useResponse } from '../shared/live.ts'
 import { linkTo, withQuery, type PageProps } from '../shared/route.ts'
 import { saveCsv } from '../shared/save.ts'
-import { ask, Refused } from '../shared/session.ts'
-import { actsCsv } from './site-files.ts'
+import { apiRequest, Refused } from '../shared/session.ts'
+import { adminLogCsv } from './site-files.ts'
 
 const limit = 100
 const pollIntervalMs = 10_000
@@ -17,7 +17,7 @@ const pollIntervalMs = 10_000
 export function Acts({ place: { query } }: PageProps): Shown {
   const skip = Number(query.get('skip') ?? 0)
   const sort = query.get('sort') ?? ''
-  const { value, error } = useAnswer<ActsPage>(
+  const { value, error } = useResponse<ActsPage>(
     withQuery('v1/acts', { sort, skip: skip || '', limit }),
     pollIntervalMs,
   )
@@ -63,7 +63,7 @@ const columns: readonly Column<ActRow>[] = [
     title: 'local time',
     sort: 'when',
     isDescending: true,
-    cell: ({ epochMs }) => wholeDate(epochMs),
+    cell: ({ epochMs }) => fullDate(epochMs),
   },
   {
     title: 'user',
@@ -91,13 +91,13 @@ function DownloadAll({ sort }: { sort: string }): Shown {
   const save = async (): Promise<void> => {
     const rows: ActRow[] = []
     for (let more = true; more;) {
-      const page = await ask<ActsPage>(
+      const page = await apiRequest<ActsPage>(
         withQuery('v1/acts', { sort, skip: rows.length || '', limit: exportPageSize }),
       )
       rows.push(...page.rows)
       more = page.more
     }
-    saveCsv(actsCsv(rows), 'audit-log.csv')
+    saveCsv(adminLogCsv(rows), 'audit-log.csv')
   }
   return (
     <>

@@ -75,7 +75,7 @@ export function chartShape({
       ),
     )
   const yOf = (value: number): number => tenth(bottom - (value / largest) * (bottom - top))
-  const ends = apart(
+  const ends = spreadLabels(
     lines.map(({ points }) => yOf(points.at(-1)?.value ?? 0)),
     {
       least: top,
@@ -146,7 +146,7 @@ export function shortNames(names: readonly string[], lettersMax: number): readon
 }
 
 /** Moves overlapping labels apart vertically, preserving the order of their lines. */
-export function apart(
+export function spreadLabels(
   positions: readonly number[],
   { least, most }: { readonly least: number; readonly most: number },
 ): readonly number[] {

@@ -1,7 +1,7 @@
 // A line chart over several days. Lines differ by dash pattern and label, not only by color.
 
 import { useEffect, useState } from 'preact/hooks'
-import { wholeDate } from '../shared/format.ts'
+import { fullDate } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { chartShape, shortNames, type ChartLine } from './chart-shape.ts'
 
@@ -100,7 +100,7 @@ function dayText(
   { fromMs, untilMs }: { readonly fromMs: number; readonly untilMs: number },
 ): string {
   const at = new Date(epochMs)
-  const date = wholeDate(epochMs)
+  const date = fullDate(epochMs)
   if (at.getHours() !== 0) return date.slice(11, 16)
   return untilMs - fromMs > monthsFromMs
     ? date.slice(5, 10)

@@ -11,7 +11,7 @@ export interface MapSite {
   readonly isLinked: boolean
 }
 
-export interface MapPlace<Row> {
+export interface MapNode<Row> {
   readonly row: Row
   /** Start of the label, or its end on the left side. */
   readonly x: number
@@ -33,7 +33,7 @@ export interface FederationMap<Row> {
     readonly width: number
     readonly height: number
   }
-  readonly places: readonly MapPlace<Row>[]
+  readonly places: readonly MapNode<Row>[]
   /** Number and position of the sites that are omitted for lack of space. */
   readonly others: { readonly count: number; readonly x: number; readonly y: number } | undefined
 }
@@ -77,7 +77,7 @@ export function federationMap<Row extends MapSite>(
   const height = isNarrow ? rowHeight * (all + 1) : rowHeight * Math.max(2, all - left)
   const ownWidth = Math.min(ownName.length, nameMax) * letterWidth + 24
   const start = { x: isNarrow ? 16 : wide / 2, y: isNarrow ? rowHeight / 2 : height / 2 }
-  const positionAt = (at: number): Pick<MapPlace<Row>, 'x' | 'y' | 'side'> => {
+  const positionAt = (at: number): Pick<MapNode<Row>, 'x' | 'y' | 'side'> => {
     if (isNarrow) return { x: 72, y: rowHeight * (at + 1.5), side: 'right' }
     const side = at < left ? 'left' : 'right'
     const [count, row] = side === 'left' ? [left, at] : [all - left, at - left]
@@ -87,7 +87,7 @@ export function federationMap<Row extends MapSite>(
       y: height / 2 + (row - (count - 1) / 2) * rowHeight,
     }
   }
-  const places = shown.map((row, at): MapPlace<Row> => {
+  const places = shown.map((row, at): MapNode<Row> => {
     const place = positionAt(at)
     const { x, y, side } = place
     const out = side === 'left' ? -1 : 1

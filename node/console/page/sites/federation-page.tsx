@@ -7,7 +7,7 @@ import { Command, Money, Refusal } from '../shared/components.tsx'
 import { credits, grouped, plural } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { percentText } from '../shared/limits.ts'
-import { useAnswer } from '../shared/live.ts'
+import { useResponse } from '../shared/live.ts'
 import { linkTo, type PageProps } from '../shared/route.ts'
 import {
   labeled,
@@ -18,12 +18,12 @@ import {
   type SortedColumn,
 } from '../shared/sorted-table.tsx'
 import { useNarrow } from './chart.tsx'
-import { federationMap, nameMax, type MapPlace } from './federation-map.ts'
+import { federationMap, nameMax, type MapNode } from './federation-map.ts'
 import {
   debtText,
   federationRows,
-  roomText,
-  troubleText,
+  capacityText,
+  problemText,
   type FederationRow,
 } from './federation-rows.ts'
 import { Members } from './members-page.tsx'
@@ -36,10 +36,10 @@ export function Federation({ place, who }: PageProps): Shown {
 }
 
 function Overview(): Shown {
-  const { value: peers, error } = useAnswer<readonly PeerRow[]>('v1/peers', pollIntervalMs)
-  const { value: offers } = useAnswer<readonly OfferRow[]>('v1/offers', pollIntervalMs)
-  const { value: ledger } = useAnswer<LedgerSummary>('v1/ledger', pollIntervalMs)
-  const { value: trade } = useAnswer<TradeResponse>('v1/view/trade', tradePollIntervalMs)
+  const { value: peers, error } = useResponse<readonly PeerRow[]>('v1/peers', pollIntervalMs)
+  const { value: offers } = useResponse<readonly OfferRow[]>('v1/offers', pollIntervalMs)
+  const { value: ledger } = useResponse<LedgerSummary>('v1/ledger', pollIntervalMs)
+  const { value: trade } = useResponse<TradeResponse>('v1/view/trade', tradePollIntervalMs)
   if (error)
     return (
       <>
@@ -130,7 +130,7 @@ function MapFigure({ own, rows }: { own: string; rows: readonly FederationRow[] 
   )
 }
 
-function Link({ place: { row, line, width, arrow } }: { place: MapPlace<FederationRow> }): Shown {
+function Link({ place: { row, line, width, arrow } }: { place: MapNode<FederationRow> }): Shown {
   return (
     <g aria-hidden="true">
       <path class={row.isLinked ? 'link' : 'link dark'} d={line} stroke-width={width} />
@@ -139,9 +139,9 @@ function Link({ place: { row, line, width, arrow } }: { place: MapPlace<Federati
   )
 }
 
-function Name({ place: { row, x, y, side } }: { place: MapPlace<FederationRow> }): Shown {
+function Name({ place: { row, x, y, side } }: { place: MapNode<FederationRow> }): Shown {
   const anchor = side === 'left' ? 'end' : 'start'
-  const about = [roomText(row), debtText(row)].filter((text) => text !== '').join(', ')
+  const about = [capacityText(row), debtText(row)].filter((text) => text !== '').join(', ')
   return (
     <a href={linkTo(`accounts/${row.site}`)}>
       <rect
@@ -226,5 +226,5 @@ const columns: readonly SortedColumn<FederationRow>[] = [
     ),
     number: false,
   },
-  { ...textColumn('note', troubleText), wide: true },
+  { ...textColumn('note', problemText), wide: true },
 ]

@@ -75,7 +75,7 @@ export function limitUse(pair: LedgerSummary['pairs'][number]): LimitUse | undef
 }
 
 /** Describes a site's capacity, such as `104 free`, `full` or `not connected`. */
-export function roomText({ isLinked, coresFree }: FederationRow): string {
+export function capacityText({ isLinked, coresFree }: FederationRow): string {
   if (!isLinked) return 'not connected'
   return coresFree === undefined
     ? 'no offer'
@@ -93,7 +93,7 @@ export function debtText({ balance }: Pick<FederationRow, 'balance'>): string {
 }
 
 /** Describes why a site is not connected, or any other problem; '' if there is none. */
-export function troubleText({ peer }: Pick<FederationRow, 'peer'>): string {
+export function problemText({ peer }: Pick<FederationRow, 'peer'>): string {
   if (peer.frozen) return 'There is evidence of misbehavior; it receives no new credit.'
   if (peer.problem) return sentence(peer.problem.text)
   if (peer.state !== 'down') return ''

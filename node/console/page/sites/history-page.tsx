@@ -9,9 +9,9 @@ import type {
 } from '../../../http/api/console.ts'
 import type { OfferRow } from '../../../http/api/jobs.ts'
 import { Command, Money, Refusal, Table, type Column } from '../shared/components.tsx'
-import { clockText, grouped, hundredths, plain, wholeDate } from '../shared/format.ts'
+import { clockText, grouped, hundredths, plain, fullDate } from '../shared/format.ts'
 import type { Inside, Shown } from '../shared/html.ts'
-import { useAnswer } from '../shared/live.ts'
+import { useResponse } from '../shared/live.ts'
 import { linkTo, withQuery, type PageProps } from '../shared/route.ts'
 import { saveCsv } from '../shared/save.ts'
 import type { ChartPoint } from './chart-shape.ts'
@@ -61,7 +61,7 @@ export function LastDays({ site = '' }: { site?: string }): Shown {
   const [nowMs] = useState(Date.now())
   const [days, setDays] = useState<number>(spans[0])
   const fromMs = nowMs - days * dayMs
-  const { value } = useAnswer<HistoryResponse>(
+  const { value } = useResponse<HistoryResponse>(
     withQuery('v1/view/history', { site, from: fromMs }),
     pollIntervalMs,
   )
@@ -135,7 +135,7 @@ function MetricChart({
 
 /** The history page, which compares several sites. */
 export function History({ query }: Pick<PageProps['place'], 'query'>): Shown {
-  const { value: offers, error } = useAnswer<readonly OfferRow[]>('v1/offers', pollIntervalMs)
+  const { value: offers, error } = useResponse<readonly OfferRow[]>('v1/offers', pollIntervalMs)
   const days = spans.find((one) => String(one) === query.get('days')) ?? spans[0]
   const shown = offers && sitesShown(offers, query)
   const choose = (event: Event): void => {
@@ -204,7 +204,7 @@ function Market({
   days: (typeof spans)[number]
   us: string
 }): Shown {
-  const { value, error } = useAnswer<MarketResponse>(
+  const { value, error } = useResponse<MarketResponse>(
     withQuery('v1/view/market', { sites: sites.join(','), days }),
     pollIntervalMs,
   )
@@ -300,7 +300,7 @@ function Market({
 }
 
 const callColumns: readonly Column<ChartPoint>[] = [
-  { title: 'time', cell: ({ epochMs }) => wholeDate(epochMs).slice(0, 16) },
+  { title: 'time', cell: ({ epochMs }) => fullDate(epochMs).slice(0, 16) },
   { title: 'won, out of 10', number: true, cell: ({ value }) => value.toFixed(1) },
 ]
 
@@ -338,7 +338,7 @@ function AsTable({
   const columns: readonly Column<MarketRow>[] = [
     {
       title: days <= 2 ? 'hour' : 'day',
-      cell: ({ epochMs }) => wholeDate(epochMs).slice(0, days <= 2 ? 16 : 10),
+      cell: ({ epochMs }) => fullDate(epochMs).slice(0, days <= 2 ? 16 : 10),
     },
     ...sites.map(({ site }, at): Column<MarketRow> => ({
       title: plain(site),

@@ -6,13 +6,13 @@ import type { SessionResponse, TradeResponse } from '../../../http/api/console.t
 import type { OfferRow, PeerRow } from '../../../http/api/jobs.ts'
 import type { InviteResponse } from '../../../http/api/site.ts'
 import { Command, Refusal } from '../shared/components.tsx'
-import { clockText, plain, wholeDate } from '../shared/format.ts'
+import { clockText, plain, fullDate } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
-import { useAnswer } from '../shared/live.ts'
+import { useResponse } from '../shared/live.ts'
 import { linkTo } from '../shared/route.ts'
-import { ask, Refused } from '../shared/session.ts'
+import { apiRequest, Refused } from '../shared/session.ts'
 import { SortedTable, textColumn, type SortedColumn } from '../shared/sorted-table.tsx'
-import { membersWords, versionOf } from './site-text.ts'
+import { describeMembers, versionOf } from './site-text.ts'
 
 const pollIntervalMs = 30_000
 const tradePollIntervalMs = 300_000
@@ -25,9 +25,9 @@ interface MemberRow extends PeerRow {
 }
 
 export function Members({ who }: { who: SessionResponse }): Shown {
-  const { value: peers, error } = useAnswer<readonly PeerRow[]>('v1/peers', pollIntervalMs)
-  const { value: offers } = useAnswer<readonly OfferRow[]>('v1/offers', pollIntervalMs)
-  const { value: trade } = useAnswer<TradeResponse>('v1/view/trade', tradePollIntervalMs)
+  const { value: peers, error } = useResponse<readonly PeerRow[]>('v1/peers', pollIntervalMs)
+  const { value: offers } = useResponse<readonly OfferRow[]>('v1/offers', pollIntervalMs)
+  const { value: trade } = useResponse<TradeResponse>('v1/view/trade', tradePollIntervalMs)
   if (error)
     return (
       <>
@@ -53,7 +53,7 @@ export function Members({ who }: { who: SessionResponse }): Shown {
           <p class="empty">No other members yet. Sites that join by invitation are listed here.</p>
         ) : (
           <>
-            <p class="answer">{offers && membersWords(own && versionOf(own), rows)}</p>
+            <p class="answer">{offers && describeMembers(own && versionOf(own), rows)}</p>
             <SortedTable
               label="members"
               columns={columns}
@@ -73,7 +73,7 @@ export function Members({ who }: { who: SessionResponse }): Shown {
 }
 
 const dayOf = ({ sinceEpochMs }: MemberRow): string | undefined =>
-  sinceEpochMs === undefined ? undefined : wholeDate(sinceEpochMs).slice(0, 10)
+  sinceEpochMs === undefined ? undefined : fullDate(sinceEpochMs).slice(0, 10)
 
 const columns: readonly SortedColumn<MemberRow>[] = [
   textColumn(
@@ -103,7 +103,7 @@ function Invite(): Shown {
   const invite = (event: SubmitEvent): void => {
     event.preventDefault()
     const seconds = Number(new FormData(event.target as HTMLFormElement).get('valid'))
-    ask<InviteResponse>('v1/invites', { body: { valid_seconds: seconds } }).then(
+    apiRequest<InviteResponse>('v1/invites', { body: { valid_seconds: seconds } }).then(
       setInvitation,
       (error: unknown) =>
         setInvitation(

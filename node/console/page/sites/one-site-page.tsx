@@ -1,7 +1,7 @@
 // The page of one site: its advertised resources and attributes, its price list, and its recent
 // history.
 
-import { guestsText, timesText, whoseText } from '../../../../protocol/accounting/price-list.ts'
+import { guestsText, formatMultiplier, describePriceTerms } from '../../../../protocol/accounting/price-list.ts'
 import { formatBytes, formatDuration, formatPermille } from '../../../../protocol/base/units.ts'
 import type { PromisesRow } from '../../../http/api/console.ts'
 import type { OfferRow } from '../../../http/api/jobs.ts'
@@ -10,10 +10,10 @@ import { Command, Money, Refusal, Table, type Column } from '../shared/component
 import { credits, grouped, plain, plural } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { later } from '../shared/lazy-page.tsx'
-import { useAnswer } from '../shared/live.ts'
+import { useResponse } from '../shared/live.ts'
 import { linkTo, withQuery } from '../shared/route.ts'
 import { commandWord } from '../shared/shell-quote.ts'
-import { promisesText, stateWord } from './site-text.ts'
+import { reliabilityText, unavailableReason } from './site-text.ts'
 
 const LastDays = later('LastDays', () => import('./history-page.tsx'))
 const pollIntervalMs = 10_000
@@ -21,12 +21,12 @@ const pollIntervalMs = 10_000
 const pricesPollIntervalMs = 60_000
 
 export function OneSite({ name }: { name: string }): Shown {
-  const { value: offers, error } = useAnswer<readonly OfferRow[]>('v1/offers', pollIntervalMs)
-  const { value: prices } = useAnswer<PricesResponse>(
+  const { value: offers, error } = useResponse<readonly OfferRow[]>('v1/offers', pollIntervalMs)
+  const { value: prices } = useResponse<PricesResponse>(
     withQuery('v1/prices', { site: name }),
     pricesPollIntervalMs,
   )
-  const { value: promises } = useAnswer<readonly PromisesRow[]>(
+  const { value: promises } = useResponse<readonly PromisesRow[]>(
     'v1/view/promises',
     pricesPollIntervalMs,
   )
@@ -59,7 +59,7 @@ export function OneSite({ name }: { name: string }): Shown {
       <p class="answer">
         {stateOf(offer)}. {offer.own ? 'Other sites pay' : 'You pay'} {price} now.
       </p>
-      {reliability && <p>{promisesText(reliability)}</p>}
+      {reliability && <p>{reliabilityText(reliability)}</p>}
       {prices && (
         <>
           <h2>Price list</h2>
@@ -92,7 +92,7 @@ export function OneSite({ name }: { name: string }): Shown {
 }
 
 function stateOf(offer: OfferRow): string {
-  const status = stateWord(offer)
+  const status = unavailableReason(offer)
   const isReachable = !offer.frozen && (offer.own || offer.up)
   if (isReachable && offer.guestsFromEpochMs !== undefined) return `Accepts tasks ${status}`
   if (status !== undefined) return `The site is ${status}`
@@ -148,7 +148,7 @@ function notesOf(prices: PricesResponse): string {
 const columns: readonly Column<PriceRowResponse>[] = [
   { title: 'row', cell: ({ name }) => <b>{plain(name)}</b> },
   { title: 'hours', cell: ({ hours }) => plain(hours.join(', ')) || 'always' },
-  { title: 'applies to', cell: (row) => plain(whoseText(row)) },
+  { title: 'applies to', cell: (row) => plain(describePriceTerms(row)) },
   { title: 'task', number: true, cell: ({ task }) => <Money amount={task} /> },
   {
     title: 'core-hour',
@@ -160,6 +160,6 @@ const columns: readonly Column<PriceRowResponse>[] = [
   {
     title: 'max factor',
     wide: true,
-    cell: ({ factorPermilleMax }) => timesText(factorPermilleMax),
+    cell: ({ factorPermilleMax }) => formatMultiplier(factorPermilleMax),
   },
 ]

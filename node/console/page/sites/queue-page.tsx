@@ -5,7 +5,7 @@ import type { QueuePage, QueueRow } from '../../../http/api/console.ts'
 import { Command, Refusal } from '../shared/components.tsx'
 import { grouped, plain } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
-import { useAnswer } from '../shared/live.ts'
+import { useResponse } from '../shared/live.ts'
 import { linkTo } from '../shared/route.ts'
 import {
   labeled,
@@ -16,12 +16,12 @@ import {
 } from '../shared/sorted-table.tsx'
 import { useNarrow } from './chart.tsx'
 import { queueCsv } from './site-files.ts'
-import { goesWhen, pointsText, queueWords } from './site-text.ts'
+import { describeStart, pointsText, describeQueue } from './site-text.ts'
 
 const pollIntervalMs = 10_000
 
 export function Queue(): Shown {
-  const { value, error } = useAnswer<QueuePage>('v1/view/queue', pollIntervalMs)
+  const { value, error } = useResponse<QueuePage>('v1/view/queue', pollIntervalMs)
   const isNarrow = useNarrow()
   if (error)
     return (
@@ -36,7 +36,7 @@ export function Queue(): Shown {
   return (
     <>
       <h1>Queue</h1>
-      <p class="answer">{queueWords(value)}</p>
+      <p class="answer">{describeQueue(value)}</p>
       {rows.length > 0 && (
         <SortedTable
           label="pending jobs"
@@ -150,4 +150,4 @@ const short: readonly Column[] = [
 
 const sumOfPoints: Column = { ...total, cell: (row) => pointsText(row) }
 
-const startColumn: Column = { ...textColumn('goes when', goesWhen), title: 'start', wide: true }
+const startColumn: Column = { ...textColumn('goes when', describeStart), title: 'start', wide: true }

@@ -7,10 +7,10 @@ import type { ReloadResponse } from '../../../http/api/site.ts'
 import { Command, Refusal } from '../shared/components.tsx'
 import { plain, sentence } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
-import { ask, Refused } from '../shared/session.ts'
-import { drainWords, reloadWords } from './site-text.ts'
+import { apiRequest, Refused } from '../shared/session.ts'
+import { describeDrain, describeReload } from './site-text.ts'
 
-export function SiteOrders({ isDrained }: { isDrained: boolean }): Shown {
+export function SiteActions({ isDrained }: { isDrained: boolean }): Shown {
   const [outcome, setOutcome] = useState<string | Refused>('')
   const [preview, setPreview] = useState<DrainPreview>()
   const dialog = useRef<HTMLDialogElement>(null)
@@ -22,13 +22,13 @@ export function SiteOrders({ isDrained }: { isDrained: boolean }): Shown {
     )
   const drain = (state: 0 | 1, reason = ''): void =>
     report(
-      ask<{ readonly detail: string }>('v1/drain', { body: { drain: state, reason } }).then(
+      apiRequest<{ readonly detail: string }>('v1/drain', { body: { drain: state, reason } }).then(
         ({ detail }) => sentence(detail),
       ),
     )
   const showPreview = (): void =>
     report(
-      ask<DrainPreview>('v1/view/drain').then((found) => {
+      apiRequest<DrainPreview>('v1/view/drain').then((found) => {
         setPreview(found)
         dialog.current?.showModal()
         return ''
@@ -54,7 +54,7 @@ export function SiteOrders({ isDrained }: { isDrained: boolean }): Shown {
         <button
           type="button"
           class="plain"
-          onClick={() => report(ask<ReloadResponse>('v1/reload', { body: {} }).then(reloadWords))}
+          onClick={() => report(apiRequest<ReloadResponse>('v1/reload', { body: {} }).then(describeReload))}
         >
           Reload config
         </button>
@@ -67,7 +67,7 @@ export function SiteOrders({ isDrained }: { isDrained: boolean }): Shown {
         {preview && (
           <form method="dialog" onSubmit={confirm}>
             <h2>Drain {preview.site}?</h2>
-            {drainWords(preview).map((line) => (
+            {describeDrain(preview).map((line) => (
               <p>{line}</p>
             ))}
             <p class="form">

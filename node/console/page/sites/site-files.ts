@@ -6,7 +6,7 @@ import type { ActRow, QueueRow } from '../../../http/api/console.ts'
 const nothing: Cell = { decimal: '' }
 const time = (epochMs: number): string => new Date(epochMs).toISOString()
 
-export function actsCsv(rows: readonly ActRow[]): string {
+export function adminLogCsv(rows: readonly ActRow[]): string {
   return csvText(
     ['time', 'who', 'what', 'ledger_entry'],
     rows.map((row) => [time(row.epochMs), row.who, `gridnode ${row.what}`, row.entry ?? nothing]),

@@ -3,12 +3,12 @@
 import type { Finding, HealthCheck, HealthResponse } from '../../../http/api/health.ts'
 import type { NodeInfo, OfferRow, PeerRow } from '../../../http/api/jobs.ts'
 import { Ago, Command, Refusal } from '../shared/components.tsx'
-import { clockText, hundredths, plural, sentence, wholeDate } from '../shared/format.ts'
+import { clockText, hundredths, plural, sentence, fullDate } from '../shared/format.ts'
 import type { Inside, Shown } from '../shared/html.ts'
 import { later } from '../shared/lazy-page.tsx'
-import { useAnswer } from '../shared/live.ts'
+import { useResponse } from '../shared/live.ts'
 import { linkTo, type PageProps } from '../shared/route.ts'
-import { SiteOrders } from './site-actions.tsx'
+import { SiteActions } from './site-actions.tsx'
 import { Tiles } from './site-tiles.tsx'
 
 const History = later('History', () => import('./history-page.tsx'))
@@ -26,10 +26,10 @@ export function Site({ place: { words, query } }: Pick<PageProps, 'place'>): Sho
 }
 
 function Overview(): Shown {
-  const { value: health, error } = useAnswer<HealthResponse>('v1/health', pollIntervalMs)
-  const { value: info } = useAnswer<NodeInfo>('v1/info', pollIntervalMs)
-  const { value: offers } = useAnswer<readonly OfferRow[]>('v1/offers', pollIntervalMs)
-  const { value: peers } = useAnswer<readonly PeerRow[]>('v1/peers', pollIntervalMs)
+  const { value: health, error } = useResponse<HealthResponse>('v1/health', pollIntervalMs)
+  const { value: info } = useResponse<NodeInfo>('v1/info', pollIntervalMs)
+  const { value: offers } = useResponse<readonly OfferRow[]>('v1/offers', pollIntervalMs)
+  const { value: peers } = useResponse<readonly PeerRow[]>('v1/peers', pollIntervalMs)
   if (error)
     return (
       <>
@@ -69,7 +69,7 @@ function Overview(): Shown {
           <p class="note">{health.holding.map((check) => check.replace('_', ' ')).join(', ')}</p>
         </details>
       )}
-      <SiteOrders isDrained={health.findings.some(({ todo: how }) => how === 'gridnode undrain')} />
+      <SiteActions isDrained={health.findings.some(({ todo: how }) => how === 'gridnode undrain')} />
       <Tiles offer={own} />
       <dl class="figures">
         {facts.map(([name, text]) => (
@@ -136,7 +136,7 @@ function FindingOf({ finding }: { finding: Finding }): Shown {
             <time
               class="whole"
               dateTime={new Date(sinceEpochMs).toISOString()}
-              title={wholeDate(sinceEpochMs)}
+              title={fullDate(sinceEpochMs)}
             >
               since {clockText(sinceEpochMs)}
             </time>

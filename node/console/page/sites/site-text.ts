@@ -21,7 +21,7 @@ import {
 } from '../shared/format.ts'
 import { commandWord } from '../shared/shell-quote.ts'
 
-export function drainWords({
+export function describeDrain({
   running,
   queued,
   waiting,
@@ -49,7 +49,7 @@ export function drainWords({
   ]
 }
 
-export function reloadWords({ live, restart }: ReloadResponse): string {
+export function describeReload({ live, restart }: ReloadResponse): string {
   const parts = [
     ...(live.length > 0 ? [`Applied: ${live.join(', ')}.`] : []),
     ...(restart.length > 0 ? [`Takes effect after a restart: ${restart.join(', ')}.`] : []),
@@ -66,7 +66,7 @@ export function offersCommand(where: string): string {
  * Returns why a site accepts no work, if it does not. A drained site advertises 0 cores per task,
  * as does one that accepts guest jobs only later.
  */
-export function stateWord({
+export function unavailableReason({
   own,
   frozen,
   up,
@@ -85,7 +85,7 @@ export function versionOf({ attributes }: Pick<OfferRow, 'attributes'>): string 
 }
 
 /** Summarizes the number of members and which of them run a different version. */
-export function membersWords(
+export function describeMembers(
   own: string | undefined,
   others: readonly { readonly site: string; readonly version: string }[],
 ): string {
@@ -111,7 +111,7 @@ export function secondsText(seconds: number): string {
 }
 
 /** Summarizes the activity since midnight UTC, when the ledger's day starts. */
-export function todayWords(today: Omit<TodayResponse, 'points'>): string {
+export function describeToday(today: Omit<TodayResponse, 'points'>): string {
   const { fromEpochMs, earned, spent, tasksOwn, tasksOfOthers, tasksLost } = today
   const midnight = clockText(fromEpochMs)
   const here = midnight.endsWith('00:00') ? '' : `, ${midnight} local time`
@@ -123,7 +123,7 @@ export function todayWords(today: Omit<TodayResponse, 'points'>): string {
 }
 
 /** Summarizes the pending jobs, and how many of them wait for their queue to open. */
-export function queueWords({ jobs, rows }: QueuePage): string {
+export function describeQueue({ jobs, rows }: QueuePage): string {
   if (jobs === 0) return 'No jobs are pending.'
   const tasks = rows.reduce((sum, row) => sum + row.tasks, 0)
   const closed = rows.filter(({ opensEpochMs }) => opensEpochMs !== undefined).length
@@ -135,7 +135,7 @@ export function queueWords({ jobs, rows }: QueuePage): string {
 }
 
 /** Describes what a pending job is waiting for. */
-export function goesWhen({ note, queue, opensEpochMs }: QueueRow): string {
+export function describeStart({ note, queue, opensEpochMs }: QueueRow): string {
   return opensEpochMs === undefined
     ? sentence(note)
     : `${clockText(opensEpochMs)}, when queue ${plain(queue ?? '')} opens`
@@ -159,7 +159,7 @@ export function pointsText({ points = 0, parts }: QueueRow): string {
 }
 
 /** Describes a site's reliability as observed by this site. */
-export function promisesText({ standing, tasks, accepted, refused }: PromisesRow): string {
+export function reliabilityText({ standing, tasks, accepted, refused }: PromisesRow): string {
   if (standing === 0)
     return 'There is evidence that this site misbehaved. It is excluded from calls for bids.'
   // Reconciliation between two sites deletes their earlier credit holds.

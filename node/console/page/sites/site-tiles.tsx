@@ -7,9 +7,9 @@ import type { OfferRow } from '../../../http/api/jobs.ts'
 import { Ago } from '../shared/components.tsx'
 import { grouped, hundredths, plain, plural } from '../shared/format.ts'
 import type { Inside, Shown } from '../shared/html.ts'
-import { useAnswer } from '../shared/live.ts'
+import { useResponse } from '../shared/live.ts'
 import { linkTo, withQuery } from '../shared/route.ts'
-import { secondsText, todayWords } from './site-text.ts'
+import { secondsText, describeToday } from './site-text.ts'
 import { Spark } from './sparkline.tsx'
 
 const pollIntervalMs = 60_000
@@ -18,11 +18,11 @@ const stepMs = 300_000
 
 export function Tiles({ offer }: { offer: OfferRow | undefined }): Shown {
   const [fromMs] = useState(Date.now() - shownMs)
-  const { value: history } = useAnswer<HistoryResponse>(
+  const { value: history } = useResponse<HistoryResponse>(
     withQuery('v1/view/history', { from: fromMs }),
     pollIntervalMs,
   )
-  const { value: today } = useAnswer<TodayResponse>('v1/view/today', pollIntervalMs)
+  const { value: today } = useResponse<TodayResponse>('v1/view/today', pollIntervalMs)
   const points = history?.points ?? []
   const span = { fromMs, stepMs }
   const newest = points.at(-1)
@@ -115,7 +115,7 @@ export function Tiles({ offer }: { offer: OfferRow | undefined }): Shown {
       </dl>
       {today && (
         <p class="today">
-          <b>Today</b> {todayWords(today)}
+          <b>Today</b> {describeToday(today)}
         </p>
       )}
     </>

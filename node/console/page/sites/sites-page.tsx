@@ -7,8 +7,8 @@ import type { OfferRow } from '../../../http/api/jobs.ts'
 import { Command, Money } from '../shared/components.tsx'
 import { grouped, plain, plural } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
-import { useAnswer } from '../shared/live.ts'
-import { linkTo, replacePlace, withQuery, type Place } from '../shared/route.ts'
+import { useResponse } from '../shared/live.ts'
+import { linkTo, replaceRoute, withQuery, type PageRoute } from '../shared/route.ts'
 import {
   labeled,
   numberColumn,
@@ -16,7 +16,7 @@ import {
   textColumn,
   type SortedColumn,
 } from '../shared/sorted-table.tsx'
-import { offersCommand, stateWord } from './site-text.ts'
+import { offersCommand, unavailableReason } from './site-text.ts'
 
 const pollIntervalMs = 10_000
 const reliabilityPollIntervalMs = 60_000
@@ -30,13 +30,13 @@ const examples: readonly (readonly [words: string, where: string])[] = [
   ['at most 1 cr per core-hour', 'price_core_hour <= 1000000'],
 ]
 
-export function Sites({ query }: Pick<Place, 'query'>): Shown {
+export function Sites({ query }: Pick<PageRoute, 'query'>): Shown {
   const where = query.get('where') ?? ''
-  const { value, error } = useAnswer<readonly OfferRow[]>(
+  const { value, error } = useResponse<readonly OfferRow[]>(
     withQuery('v1/offers', { where }),
     pollIntervalMs,
   )
-  const { value: promises } = useAnswer<readonly PromisesRow[]>(
+  const { value: promises } = useResponse<readonly PromisesRow[]>(
     'v1/view/promises',
     reliabilityPollIntervalMs,
   )
@@ -46,8 +46,8 @@ export function Sites({ query }: Pick<Place, 'query'>): Shown {
   const rows = last.current?.toSorted(
     (a, b) => Number(b.own) - Number(a.own) || (a.site < b.site ? -1 : 1),
   )
-  const free = (rows ?? []).reduce((sum, row) => sum + (stateWord(row) ? 0 : row.coresFree), 0)
-  const withFree = (rows ?? []).filter((row) => !stateWord(row) && row.coresFree > 0).length
+  const free = (rows ?? []).reduce((sum, row) => sum + (unavailableReason(row) ? 0 : row.coresFree), 0)
+  const withFree = (rows ?? []).filter((row) => !unavailableReason(row) && row.coresFree > 0).length
   // The offers include the local site's, but the reliability rows do not.
   const all = promises && promises.length + 1
   const sites =
@@ -122,7 +122,7 @@ function filterErrorText(message: string): string {
     : `Invalid filter: ${plain(message)}`
 }
 
-const filterBy = (where: string): void => replacePlace(linkTo('sites', { where }))
+const filterBy = (where: string): void => replaceRoute(linkTo('sites', { where }))
 
 function Filter({ where }: { where: string }): Shown {
   const [typed, setTyped] = useState(where)
@@ -210,8 +210,8 @@ const columns: readonly SortedColumn<OfferRow>[] = [
   ),
   numberColumn(
     'free',
-    (row) => (stateWord(row) ? undefined : row.coresFree),
-    (row) => stateWord(row) ?? grouped(row.coresFree),
+    (row) => (unavailableReason(row) ? undefined : row.coresFree),
+    (row) => unavailableReason(row) ?? grouped(row.coresFree),
     'cores',
   ),
   count('cores', ({ coresTotal }) => coresTotal),

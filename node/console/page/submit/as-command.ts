@@ -7,7 +7,7 @@ import type { DraftResponse } from '../../../http/api/drafts.ts'
 import type { PlanRow } from '../../../http/api/quotes.ts'
 import { credits } from '../shared/format.ts'
 import { droppedAs, itemsOf, type Dropped } from './dropped.ts'
-import { saidOf, type DraftText } from './parsed-draft.ts'
+import { optionList, type DraftText } from './parsed-draft.ts'
 
 export function submitCommand({
   written,
@@ -24,7 +24,7 @@ export function submitCommand({
   const isNamed = draft?.rows.some(({ what, from }) => what === 'name' && from !== 'default')
   const flags = [
     ...(isNamed ? [] : [{ name: 'name', value: fileName }]),
-    ...saidOf(options).filter(({ name }) => !plan || (name !== 'sites' && name !== 'budget')),
+    ...optionList(options).filter(({ name }) => !plan || (name !== 'sites' && name !== 'budget')),
     ...inputsOf(dropped, draft?.inputs ?? []).map((value) => ({ name: 'in', value })),
     ...(plan
       ? [

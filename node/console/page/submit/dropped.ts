@@ -69,9 +69,9 @@ export function without({ files, directories, leftOut }: Dropped, name: string):
 }
 
 /** The reason given for skipping operating system metadata files. */
-export const ofTheSystem = 'system file'
+export const systemFileReason = 'system file'
 
-export function leavingOut(
+export function skipping(
   { files, directories, leftOut }: Dropped,
   paths: readonly string[],
   why: string,

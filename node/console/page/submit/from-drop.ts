@@ -1,7 +1,7 @@
 // Collects the files and directories that the user drops or selects. Every skipped file is reported
 // with a reason.
 
-import { ofTheSystem, type Dropped, type DroppedFile } from './dropped.ts'
+import { systemFileReason, type Dropped, type DroppedFile } from './dropped.ts'
 
 const filesMax = 100_000
 /** Metadata files that operating systems create in directories. */
@@ -91,7 +91,7 @@ async function walk(
 function add(file: DroppedFile, { files, leftOut }: Found): void {
   const { path } = file
   const why = systemNames.test(path)
-    ? ofTheSystem
+    ? systemFileReason
     : invalidCharacters.test(path)
       ? 'the name contains an unsupported character'
       : path.startsWith('.gridnode/')

@@ -4,11 +4,11 @@
 import type { DraftFault, DraftResponse } from '../../../http/api/drafts.ts'
 import { plain } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
-import { ownFields, wayTo } from './submit-options.tsx'
-import { understoodText } from './submit-text.ts'
+import { ownFields, optionButtonLabel } from './submit-options.tsx'
+import { draftSummary } from './submit-text.ts'
 
 /** @param applyOption focuses the field of an option, or sets it to `value` */
-export function Understood({
+export function ParsedDraftView({
   draft,
   toLine,
   applyOption,
@@ -32,7 +32,7 @@ export function Understood({
       </>
     )
   const rows = draft.rows.filter(({ what, from }) => !ownFields.has(what) && from === 'line')
-  const text = understoodText(draft)
+  const text = draftSummary(draft)
   return (
     <>
       {text !== '' && <p class="answer">{text}</p>}
@@ -85,7 +85,7 @@ function Fixes({
     <span class="answers">
       {answers.map((option) => (
         <button type="button" class="plain" key={option} onClick={() => applyOption(option)}>
-          {wayTo(option)}
+          {optionButtonLabel(option)}
         </button>
       ))}
       {answers.includes('require') && (

@@ -12,7 +12,7 @@ export interface DraftText {
   readonly options: Readonly<Record<string, string>>
 }
 
-export interface Understanding {
+export interface ParsedDraft {
   readonly of: DraftText
   readonly draft: DraftResponse
 }
@@ -26,7 +26,7 @@ interface DraftClient {
   readonly pauseMs?: number
 }
 
-export function isOf(last: Understanding | undefined, now: DraftText): boolean {
+export function isOf(last: ParsedDraft | undefined, now: DraftText): boolean {
   return (
     last !== undefined &&
     last.of.script === now.script &&
@@ -37,10 +37,10 @@ export function isOf(last: Understanding | undefined, now: DraftText): boolean {
 }
 
 /** Requests the parsed draft. Returns undefined if the text changed in the meantime. */
-export async function understood(
+export async function parseDraft(
   of: DraftText,
   { signal, ask, isAnswer, pauseMs = 300 }: DraftClient,
-): Promise<Understanding | undefined> {
+): Promise<ParsedDraft | undefined> {
   for (let waitMs = pauseMs; ; waitMs = Math.min(waitMs * 2, 30_000)) {
     await new Promise((resolve) => setTimeout(resolve, waitMs))
     if (signal.aborted) return undefined
@@ -57,7 +57,7 @@ export async function understood(
 }
 
 /** Returns the options as name and value pairs, as on the command line. */
-export function saidOf(
+export function optionList(
   options: DraftText['options'],
 ): readonly { readonly name: string; readonly value: string }[] {
   return Object.entries(options)
@@ -72,7 +72,7 @@ export function draftBody({ script, fileName, args, options }: DraftText): objec
     script,
     fileName,
     args,
-    options: saidOf(options),
+    options: optionList(options),
     now: {
       year: now.getFullYear(),
       month: now.getMonth() + 1,

@@ -8,7 +8,7 @@ import { startText } from './submit-text.ts'
 
 const rowsMax = 6
 
-export function LikelyPrices({ prices }: { prices: DraftPrices }): Shown {
+export function PriceEstimate({ prices }: { prices: DraftPrices }): Shown {
   const { tasks, sites, more, highest, budget, unfit, moreUnfit } = prices
   const shown = sites.slice(0, rowsMax)
   const others = sites.length - shown.length + more

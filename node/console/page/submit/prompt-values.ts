@@ -1,12 +1,12 @@
 // Stores the values for a script's prompts as ordinary options: either a gridnode option, or a
 // variable on its own line in the `env` option.
 
-import type { AskLine } from '../../../../protocol/scripts/options/prompts.ts'
+import type { PromptLine } from '../../../../protocol/scripts/options/prompts.ts'
 
 type Options = Readonly<Record<string, string>>
 
 /** Returns the value entered for a prompt; '' if the default applies. */
-export function answerIn(options: Options, { name, isVariable }: AskLine): string {
+export function promptValue(options: Options, { name, isVariable }: PromptLine): string {
   if (!isVariable) return options[name] ?? ''
   return (
     linesOf(options)
@@ -15,9 +15,9 @@ export function answerIn(options: Options, { name, isVariable }: AskLine): strin
   )
 }
 
-export function withAnswer(
+export function withPromptValue(
   options: Options,
-  { name, isVariable }: AskLine,
+  { name, isVariable }: PromptLine,
   value: string,
 ): Options {
   if (!isVariable) return { ...options, [name]: value }
@@ -27,8 +27,8 @@ export function withAnswer(
 }
 
 /** Returns the options without the prompt values. */
-export function withoutAnswers(options: Options, prompts: readonly AskLine[]): Options {
-  return prompts.reduce((left, prompt) => withAnswer(left, prompt, ''), options)
+export function withoutPromptValues(options: Options, prompts: readonly PromptLine[]): Options {
+  return prompts.reduce((left, prompt) => withPromptValue(left, prompt, ''), options)
 }
 
 function linesOf({ env = '' }: Options): string[] {

@@ -3,7 +3,7 @@
 const waitsMs = [1_000, 2_000, 5_000, 10_000, 20_000, 30_000]
 const triesMax = 25
 
-export interface Trying {
+export interface RetryOptions {
   /** Whether the error is permanent, so that a retry is pointless. */
   isFinal(error: unknown): boolean
   /** Called after each failed attempt that will be retried. */
@@ -11,9 +11,9 @@ export interface Trying {
   wait(milliseconds: number): Promise<void>
 }
 
-export async function keepTrying<Result>(
+export async function withRetry<Result>(
   work: () => Promise<Result>,
-  { isFinal, lost, wait }: Trying,
+  { isFinal, lost, wait }: RetryOptions,
 ): Promise<Result> {
   for (let tries = 1; ; tries++) {
     try {

@@ -2,7 +2,7 @@
 // the site creates only one job. A newly signed text would create a second job, which is also
 // charged.
 
-export interface Way<Signed, Reply> {
+export interface Transport<Signed, Reply> {
   send(signed: Signed): Promise<Reply>
   /** Whether the error is a definite response. After a broken connection the outcome is unknown. */
   isAnswer(error: unknown): boolean
@@ -18,7 +18,7 @@ export function sendOnce<Signed, Reply>({
   send,
   isAnswer,
   letGo,
-}: Way<Signed, Reply>): (content: string, sign: () => Promise<Signed>) => Promise<Reply> {
+}: Transport<Signed, Reply>): (content: string, sign: () => Promise<Signed>) => Promise<Reply> {
   let open: { readonly content: string; readonly signed: Signed } | undefined
   const settle = async <Result>(request: Promise<Result>): Promise<Result> => {
     try {

@@ -5,19 +5,19 @@ import { useMemo, useRef } from 'preact/hooks'
 import { formatBytes } from '../../../../protocol/base/units.ts'
 import { plain, plural } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
-import { itemsOf, ofTheSystem, without, type Dropped, type Item } from './dropped.ts'
+import { itemsOf, systemFileReason, without, type Dropped, type Item } from './dropped.ts'
 import { fromChosen } from './from-drop.ts'
-import { aheadText } from './submit-text.ts'
-import type { Ahead } from './upload-check.ts'
+import { uploadText } from './submit-text.ts'
+import type { UploadCheck } from './upload-check.ts'
 
-export interface Kept {
+export interface StoredInputs {
   readonly job: string
   readonly files: number
   readonly sizeBytes: number
 }
 
 /** Inputs of an earlier job that the site no longer stores. */
-export interface Gone {
+export interface PurgedInputs {
   readonly job: string
   readonly sizeBytes: number
 }
@@ -32,9 +32,9 @@ export function Files({
   change,
 }: {
   dropped: Dropped
-  ahead: Ahead
-  again: Kept | undefined
-  gone: Gone | undefined
+  ahead: UploadCheck
+  again: StoredInputs | undefined
+  gone: PurgedInputs | undefined
   /** Inputs that the script requires but that were not added. */
   missing: readonly string[]
   take: (added: Dropped) => Promise<void>
@@ -117,10 +117,10 @@ export function Files({
 const namesMax = 100
 
 /** Summarizes the upload, and lists skipped and empty files. */
-function UploadSummary({ dropped, ahead }: { dropped: Dropped; ahead: Ahead }): Shown {
+function UploadSummary({ dropped, ahead }: { dropped: Dropped; ahead: UploadCheck }): Shown {
   const summary = useMemo(() => {
     const { files, leftOut } = dropped
-    const isSystem = ({ why }: { why: string }): boolean => why === ofTheSystem
+    const isSystem = ({ why }: { why: string }): boolean => why === systemFileReason
     return {
       bytes: files.reduce((sum, { bytes }) => sum + bytes, 0),
       empty: files.filter(({ bytes }) => bytes === 0).map(({ path }) => ({ path, why: '' })),
@@ -147,7 +147,7 @@ function UploadSummary({ dropped, ahead }: { dropped: Dropped; ahead: Ahead }): 
     )
   return (
     <>
-      <p role="status">{aheadText(dropped.files.length, bytes, ahead)}</p>
+      <p role="status">{uploadText(dropped.files.length, bytes, ahead)}</p>
       {list(`${plural(missed.length, 'file')} cannot be uploaded`, missed, 'refusal')}
       {list(`${plural(empty.length, 'file')} ${empty.length === 1 ? 'is' : 'are'} empty`, empty)}
       {list(`${plural(system.length, 'system file')} skipped`, system)}

@@ -5,10 +5,10 @@ import type { DraftJob, TreeResponse } from '../../../http/api/drafts.ts'
 import type { NodeInfo, SubmitResponse } from '../../../http/api/jobs.ts'
 import type { PlanRow, QuoteResponse } from '../../../http/api/quotes.ts'
 import { randomHex, signedNote } from '../shared/notes.ts'
-import { ask, Refused, signerNow } from '../shared/session.ts'
+import { apiRequest, Refused, currentSigner } from '../shared/session.ts'
 import type { Dropped } from './dropped.ts'
 import { sendOnce } from './send-once.ts'
-import { timed, type Members } from './timestamps.ts'
+import { withTimestamps, type Members } from './timestamps.ts'
 import { upload, type Progress } from './upload.ts'
 
 export interface Choice {
@@ -16,7 +16,7 @@ export interface Choice {
   readonly madeEpochMs: number
 }
 
-export async function handIn(
+export async function submitJob(
   draft: DraftJob,
   {
     dropped,
@@ -52,8 +52,8 @@ async function signed(
   { treeHash, sizeBytes }: TreeResponse,
   choice: Choice | undefined,
 ): Promise<Signed> {
-  const { user, key, at } = signerNow()
-  const { document, wishes } = timed(draft, at)
+  const { user, key, at } = currentSigner()
+  const { document, wishes } = withTimestamps(draft, at)
   const change = { ...(await supportedConstraints(wishes)), ...(choice && changeOf(choice)) }
   const { id, note } = await signedNote(
     'job',
@@ -71,15 +71,15 @@ async function signed(
 /** Error codes after which the outcome of a request is unknown. */
 const unclear = ['timeout', 'internal', 'stopping', 'proxy']
 
-export function isAnswer(error: unknown): boolean {
+export function isDefiniteError(error: unknown): boolean {
   return error instanceof Refused && !unclear.includes(error.code)
 }
 
 const sendSigned = sendOnce<Signed, SubmitResponse>({
-  isAnswer,
+  isAnswer: isDefiniteError,
   async send({ id, note, change }) {
-    if (Object.keys(change).length === 0) return ask<SubmitResponse>('v1/jobs', { text: note })
-    const { site, user, key, at } = signerNow()
+    if (Object.keys(change).length === 0) return apiRequest<SubmitResponse>('v1/jobs', { text: note })
+    const { site, user, key, at } = currentSigner()
     const { note: alter } = await signedNote(
       'request',
       {
@@ -95,10 +95,10 @@ const sendSigned = sendOnce<Signed, SubmitResponse>({
       },
       { user, key },
     )
-    return ask<SubmitResponse>('v1/jobs', { body: { job: note, alter } })
+    return apiRequest<SubmitResponse>('v1/jobs', { body: { job: note, alter } })
   },
   async letGo({ id }) {
-    const exists = await ask(`v1/jobs/${id}`).then(
+    const exists = await apiRequest(`v1/jobs/${id}`).then(
       () => true,
       (error: unknown) => {
         if (error instanceof Refused && error.code === 'not_found') return false
@@ -116,9 +116,9 @@ const sendSigned = sendOnce<Signed, SubmitResponse>({
 
 /** Requests quotes for a draft without submitting it. */
 export function quote(draft: DraftJob, sizeBytes: number): Promise<QuoteResponse> {
-  const { document, wishes } = timed(draft, signerNow().at)
+  const { document, wishes } = withTimestamps(draft, currentSigner().at)
   const { notify: _, notify_to: __, ...rest } = wishes
-  return ask<QuoteResponse>('v1/quotes', {
+  return apiRequest<QuoteResponse>('v1/quotes', {
     body: { job: { ...document, inputs_bytes: sizeBytes }, wishes: rest },
   })
 }
@@ -130,7 +130,7 @@ export function quote(draft: DraftJob, sizeBytes: number): Promise<QuoteResponse
 async function supportedConstraints(constraints: Members): Promise<Members> {
   if (!('notify' in constraints)) return constraints
   const { notify: _, notify_to: __, ...rest } = constraints
-  return (await ask<NodeInfo>('v1/info')).tellsOwners ? constraints : rest
+  return (await apiRequest<NodeInfo>('v1/info')).tellsOwners ? constraints : rest
 }
 
 /** Returns the constraints that select a plan, as `gridnode submit --take` does. */

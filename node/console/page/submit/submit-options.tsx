@@ -1,11 +1,11 @@
 // The option fields of the submit form. Each shows the effective value and the script line that
 // sets it.
 
-import type { AskLine } from '../../../../protocol/scripts/options/prompts.ts'
+import type { PromptLine } from '../../../../protocol/scripts/options/prompts.ts'
 import type { DraftResponse, DraftRow } from '../../../http/api/drafts.ts'
 import { plain } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
-import { answerIn, withAnswer, withoutAnswers } from './prompt-values.ts'
+import { promptValue, withPromptValue, withoutPromptValues } from './prompt-values.ts'
 
 interface Field {
   readonly option: string
@@ -66,7 +66,7 @@ interface Change {
 }
 
 /** Returns the label of the button that leads to an option's field. */
-export function wayTo(option: string): string {
+export function optionButtonLabel(option: string): string {
   if (option === 'require') return 'set requirements'
   if (option === 'sites') return 'set sites'
   const field = [...first, ...further].find((one) => one.option === option)
@@ -80,7 +80,7 @@ function Prompts({
   draft,
   change,
 }: {
-  asks: readonly AskLine[]
+  asks: readonly PromptLine[]
   options: Readonly<Record<string, string>>
   draft: DraftResponse | undefined
   change: (part: Change) => void
@@ -92,11 +92,11 @@ function Prompts({
         const wrong = draft?.wrong[name]
         const shared = {
           name: `ask ${name}`,
-          value: answerIn(options, prompt),
+          value: promptValue(options, prompt),
           'aria-invalid': wrong ? true : undefined,
           onInput: (event: Event) =>
             change({
-              options: withAnswer(options, prompt, (event.target as HTMLInputElement).value),
+              options: withPromptValue(options, prompt, (event.target as HTMLInputElement).value),
             }),
         }
         return (
@@ -157,7 +157,7 @@ export function Options(given: Given): Shown {
 /** Shows the remaining options in a collapsed section, whose summary lists those that are set. */
 export function MoreOptions({ args, ...given }: Given & { args: string }): Shown {
   const { options, draft, change } = given
-  const entered = withoutAnswers(options, draft?.asks ?? [])
+  const entered = withoutPromptValues(options, draft?.asks ?? [])
   const set = further.flatMap(({ option, label }) => {
     const value = entered[option] ?? ''
     return value === '' ? [] : [`${label} ${value.replaceAll('\n', ', ')}`]

@@ -8,29 +8,29 @@ import type { QuoteResponse } from '../../../http/api/quotes.ts'
 import { Refusal } from '../shared/components.tsx'
 import { plural } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
-import { linkTo, type Place } from '../shared/route.ts'
-import { ask, Refused } from '../shared/session.ts'
+import { linkTo, type PageRoute } from '../shared/route.ts'
+import { apiRequest, Refused } from '../shared/session.ts'
 import { submitCommand } from './as-command.ts'
 import { CopyCommand } from './copy-command.tsx'
 import { isEmpty, joined, nothingDropped, placed, type Dropped } from './dropped.ts'
 import { fromDrop } from './from-drop.ts'
-import { Understood } from './parsed-draft-view.tsx'
-import { isOf, saidOf, understood, type DraftText, type Understanding } from './parsed-draft.ts'
+import { ParsedDraftView } from './parsed-draft-view.tsx'
+import { isOf, optionList, parseDraft, type DraftText, type ParsedDraft } from './parsed-draft.ts'
 import { Plans } from './plans.tsx'
-import { LikelyPrices } from './price-estimate.tsx'
-import { Files, type Gone } from './submit-files.tsx'
-import { handIn, isAnswer, quote, type Choice } from './submit-job.ts'
+import { PriceEstimate } from './price-estimate.tsx'
+import { Files, type PurgedInputs } from './submit-files.tsx'
+import { submitJob, isDefiniteError, quote, type Choice } from './submit-job.ts'
 import { MoreOptions, Options } from './submit-options.tsx'
 import { submitLabel } from './submit-text.ts'
 import { NameDialog, TemplateList, useTemplates } from './templates.tsx'
-import { seldom } from './throttle.ts'
-import { useAhead } from './use-upload-check.ts'
+import { throttle } from './throttle.ts'
+import { useUploadCheck } from './use-upload-check.ts'
 
 interface Written extends DraftText {
   readonly dropped: Dropped
   readonly again?: (AgainResponse['inputs'] & { readonly job: string }) | undefined
   /** Inputs of an earlier job that the site no longer stores. */
-  readonly gone?: Gone | undefined
+  readonly gone?: PurgedInputs | undefined
   /** Settings of the earlier job that were not copied. */
   readonly leftOut?: readonly string[] | undefined
 }
@@ -50,7 +50,7 @@ const hint = '#!/bin/sh\n\nWrite or paste a script,\nor drop its file.'
 const scriptBytesMax = 1024 * 1024
 const candidatesMax = 20
 
-export function Submit({ place: { query } }: { place: Place }): Shown {
+export function Submit({ place: { query } }: { place: PageRoute }): Shown {
   const [written, setWritten] = useState(saved)
   const [problem, setProblem] = useState<Refused>()
   const [progress, setProgress] = useState('')
@@ -85,7 +85,7 @@ export function Submit({ place: { query } }: { place: Place }): Shown {
     () => placed(written.dropped, draft?.inputs ?? []),
     [written.dropped, draft?.inputs],
   )
-  const ahead = useAhead(written.dropped, (dropped) => change({ dropped }))
+  const ahead = useUploadCheck(written.dropped, (dropped) => change({ dropped }))
   const missing = written.again ? [] : files.missing
   const gone = isEmpty(written.dropped) ? written.gone : undefined
   const sizeBytes =
@@ -102,7 +102,7 @@ export function Submit({ place: { query } }: { place: Place }): Shown {
     if (!event.dataTransfer) return
     // Disables submission until a large directory has been listed completely.
     setProgress('scanning files')
-    const onProgress = seldom((files: number) => setProgress(`scanning ${plural(files, 'file')}`))
+    const onProgress = throttle((files: number) => setProgress(`scanning ${plural(files, 'file')}`))
     await take(await fromDrop(event.dataTransfer.items, onProgress))
     setProgress('')
   }
@@ -129,11 +129,11 @@ export function Submit({ place: { query } }: { place: Place }): Shown {
   const submit = async (): Promise<void> => {
     setProgress('submitting')
     try {
-      const { job } = await handIn(draft!.job!, {
+      const { job } = await submitJob(draft!.job!, {
         dropped: files,
         again: written.again,
         choice,
-        onProgress: seldom((step, done, total) =>
+        onProgress: throttle((step, done, total) =>
           setProgress(`${step} ${formatBytes(done)} of ${formatBytes(total)}`),
         ),
         lost: () => setProgress('the site is not responding; retrying'),
@@ -192,7 +192,7 @@ export function Submit({ place: { query } }: { place: Place }): Shown {
           )}
         </section>
         <section>
-          <Understood draft={draft} toLine={toLine} applyOption={applyOption} />
+          <ParsedDraftView draft={draft} toLine={toLine} applyOption={applyOption} />
           <Options options={written.options} draft={draft} change={change} />
           {prices ? (
             <Plans
@@ -203,7 +203,7 @@ export function Submit({ place: { query } }: { place: Place }): Shown {
               }
             />
           ) : (
-            draft?.prices && <LikelyPrices prices={draft.prices} />
+            draft?.prices && <PriceEstimate prices={draft.prices} />
           )}
           {problem && <Refusal error={problem} />}
           <p class="choices">
@@ -237,7 +237,7 @@ export function Submit({ place: { query } }: { place: Place }): Shown {
                 const { script, fileName, args, options } = written
                 void templates.change({
                   name,
-                  template: { script, fileName, args, options: saidOf(options) },
+                  template: { script, fileName, args, options: optionList(options) },
                 })
               }}
             />{' '}
@@ -264,7 +264,7 @@ const priceRefreshMs = 30_000
 
 /** Has the daemon parse the draft. The last response stays visible until the next one arrives. */
 function useDraft(written: Written): { draft?: DraftResponse; isPresent: boolean } {
-  const [last, setLast] = useState<Understanding>()
+  const [last, setLast] = useState<ParsedDraft>()
   const { script, fileName, args, options } = written
   const [refreshes, setRefreshes] = useState(0)
   // Refreshes periodically, because prices change even if the draft does not.
@@ -277,10 +277,10 @@ function useDraft(written: Written): { draft?: DraftResponse; isPresent: boolean
   useEffect(() => {
     if (script.trim() === '') return setLast(undefined)
     const stop = new AbortController()
-    void understood(written, {
+    void parseDraft(written, {
       signal: stop.signal,
-      ask: (body) => ask<DraftResponse>('v1/view/draft', { signal: stop.signal, body }),
-      isAnswer,
+      ask: (body) => apiRequest<DraftResponse>('v1/view/draft', { signal: stop.signal, body }),
+      isAnswer: isDefiniteError,
     }).then((response) => {
       if (response) setLast(response)
     })
@@ -301,7 +301,7 @@ function typedOf(options: Template['options']): Readonly<Record<string, string>>
 
 /** Prefills the form from an earlier job, or from some of its tasks. */
 function useResubmit(
-  query: Place['query'],
+  query: PageRoute['query'],
   change: (part: Partial<Written>) => void,
   fail: (error: Refused) => void,
 ): void {
@@ -314,7 +314,7 @@ function useResubmit(
   )
   useEffect(() => {
     if (job === '') return
-    ask<AgainResponse>(`v1/view/jobs/${job}/again`).then(
+    apiRequest<AgainResponse>(`v1/view/jobs/${job}/again`).then(
       (response) => {
         const { script, args, options, inputs, inputsGone, leftOut } = response
         saved = empty

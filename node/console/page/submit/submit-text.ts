@@ -5,7 +5,7 @@ import { formatBytes, formatDuration, formatPermille } from '../../../../protoco
 import type { Dialect } from '../../../../protocol/rules/jobs/job.ts'
 import type { DraftPrice, DraftPrices, DraftResponse } from '../../../http/api/drafts.ts'
 import { grouped, hundredths, plural } from '../shared/format.ts'
-import type { Ahead } from './upload-check.ts'
+import type { UploadCheck } from './upload-check.ts'
 
 const dialects: Readonly<Record<Dialect, string>> = {
   slurm: 'a Slurm script',
@@ -19,7 +19,7 @@ const dialects: Readonly<Record<Dialect, string>> = {
  * Summarizes a draft, such as `Parsed as a Slurm script: 8 tasks, each with 4 cores, 16 GiB for at
  * most 2h.`
  */
-export function understoodText({ dialect, job, prices }: DraftResponse): string {
+export function draftSummary({ dialect, job, prices }: DraftResponse): string {
   if (!job) return ''
   const {
     cores,
@@ -66,10 +66,10 @@ export function submitLabel(prices: DraftPrices | undefined, planned?: string): 
 }
 
 /** Describes the upload, such as `1,204 files, 3.1 GiB; 2.9 GiB already uploaded`. */
-export function aheadText(
+export function uploadText(
   files: number,
   bytes: number,
-  { readBytes, hereBytes, isOver }: Ahead,
+  { readBytes, hereBytes, isOver }: UploadCheck,
 ): string {
   const all = `${plural(files, 'file')}, ${formatBytes(bytes)}`
   if (bytes === 0) return all

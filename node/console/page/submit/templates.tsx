@@ -6,7 +6,7 @@ import { Refusal, Typed } from '../shared/components.tsx'
 import { plain } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { withQuery } from '../shared/route.ts'
-import { ask, Refused } from '../shared/session.ts'
+import { apiRequest, Refused } from '../shared/session.ts'
 
 interface Change {
   readonly was?: string
@@ -38,7 +38,7 @@ export function useTemplates(begin: (template: Template) => void): Templates {
     }
   }
   useEffect(
-    () => void tried(async () => setNames(await ask<TemplateNames>('v1/view/templates'))),
+    () => void tried(async () => setNames(await apiRequest<TemplateNames>('v1/view/templates'))),
     [],
   )
   return {
@@ -47,12 +47,12 @@ export function useTemplates(begin: (template: Template) => void): Templates {
     problem,
     use: (name, whose) =>
       tried(async () => {
-        begin(await ask<Template>(withQuery('v1/view/template', { name, whose })))
+        begin(await apiRequest<Template>(withQuery('v1/view/template', { name, whose })))
         setPresent(whose === 'own' ? name : '')
       }),
     change: (change) =>
       tried(async () => {
-        setNames(await ask<TemplateNames>('v1/view/templates', { body: change }))
+        setNames(await apiRequest<TemplateNames>('v1/view/templates', { body: change }))
         setPresent(change.name ?? '')
       }),
   }

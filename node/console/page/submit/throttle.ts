@@ -3,7 +3,7 @@
 
 const intervalMs = 200
 
-export function seldom<Args extends readonly unknown[]>(
+export function throttle<Args extends readonly unknown[]>(
   callback: (...args: Args) => void,
 ): (...args: Args) => void {
   let lastCallMs = 0

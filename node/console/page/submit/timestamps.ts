@@ -6,7 +6,7 @@ import { Refused } from '../shared/session.ts'
 export type Members = Readonly<Record<string, Value>>
 
 /** @throws Refused if a time is in the past */
-export function timed(
+export function withTimestamps(
   { document, wishes, moments }: DraftJob,
   now: number,
 ): { readonly document: Members; readonly wishes: Members } {

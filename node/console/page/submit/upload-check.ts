@@ -4,19 +4,19 @@
 import type { DroppedFile } from './dropped.ts'
 import { readAll, Unreadable } from './read-files.ts'
 
-export interface Ahead {
+export interface UploadCheck {
   /** Bytes read so far. `hereBytes` is the part that the site already has. */
   readonly readBytes: number
   readonly hereBytes: number
   readonly isOver: boolean
 }
 
-export const notLooked: Ahead = { readBytes: 0, hereBytes: 0, isOver: false }
+export const notChecked: UploadCheck = { readBytes: 0, hereBytes: 0, isOver: false }
 
 const hashesPerRequest = 4_096
 
 /** @returns the paths that cannot be read */
-export async function lookAhead(
+export async function checkUpload(
   files: readonly DroppedFile[],
   {
     missing,
@@ -25,7 +25,7 @@ export async function lookAhead(
   }: {
     /** Returns the hashes that the site lacks. */
     missing(hashes: readonly string[]): Promise<readonly string[]>
-    tell(ahead: Ahead): void
+    tell(ahead: UploadCheck): void
     readonly signal: AbortSignal
   },
 ): Promise<readonly string[]> {

@@ -2,10 +2,10 @@
 // where it stopped.
 
 import type { TreeResponse } from '../../../http/api/drafts.ts'
-import { ask, Refused } from '../shared/session.ts'
+import { apiRequest, Refused } from '../shared/session.ts'
 import type { Dropped } from './dropped.ts'
 import { bytesOf, readAll, Unreadable, type Part, type ReadFile } from './read-files.ts'
-import { keepTrying } from './retry.ts'
+import { withRetry } from './retry.ts'
 
 /** Must match node/http/api/chunk-bundle.ts. */
 const bundledBytesMax = 64 * 1024
@@ -38,7 +38,7 @@ export async function upload(
   })
   const tree = await retrying(
     () =>
-      ask<TreeResponse>('v1/view/tree', {
+      apiRequest<TreeResponse>('v1/view/tree', {
         body: { files: listed, directories, ...(again && { again: again.treeHash }) },
       }),
     lost,
@@ -55,7 +55,7 @@ function listing(path: string, { chunks, ...file }: ReadFile): object {
 const isFinal = (error: unknown): boolean => error instanceof Refused
 
 function retrying<Result>(work: () => Promise<Result>, lost: () => void): Promise<Result> {
-  return keepTrying(work, {
+  return withRetry(work, {
     isFinal,
     lost,
     wait: (milliseconds) => new Promise((go) => setTimeout(go, milliseconds)),
@@ -91,7 +91,7 @@ async function sendLoad(hashes: readonly string[], all: ReadonlyMap<string, Part
   )
   const sent = hashes.length === 1 ? slices : parts.flatMap((one, at) => [head(one), slices[at]!])
   try {
-    await ask(hashes.length === 1 ? `v1/chunks/${hashes[0]}` : 'v1/chunks', {
+    await apiRequest(hashes.length === 1 ? `v1/chunks/${hashes[0]}` : 'v1/chunks', {
       bytes: new Blob(sent),
     })
   } catch (error) {
@@ -137,7 +137,7 @@ export async function missingOf(hashes: readonly string[]): Promise<string[]> {
   const missing: string[] = []
   for (let at = 0; at < hashes.length; at += hashesPerRequest) {
     const some = hashes.slice(at, at + hashesPerRequest)
-    const response = await ask<{ missing: string[] }>('v1/chunks/missing', {
+    const response = await apiRequest<{ missing: string[] }>('v1/chunks/missing', {
       body: { hashes: some },
     })
     missing.push(...response.missing)

@@ -4,7 +4,7 @@ import type { SiteName } from '../../../base/ids.ts'
 import { clampMicrocredits, type Microcredits } from '../../../base/units.ts'
 import { pricesOf } from '../../../rules/market/offer.ts'
 import { pricedTask, priceEnds, ratesFor, rowFor } from '../../../rules/market/prices.ts'
-import type { WishedJob } from '../../model/current-job.ts'
+import type { ConstrainedJob } from '../../model/current-job.ts'
 import type { Quoted } from '../../model/quote-records.ts'
 import type { Turn } from '../../model/turn.ts'
 import { taskCapOf } from './task-cap.ts'
@@ -20,7 +20,7 @@ const changesMax = 32
  */
 export function cheaperLater(
   { view, self, now }: Turn,
-  document: WishedJob,
+  document: ConstrainedJob,
   {
     tasks,
     cost,

@@ -15,11 +15,11 @@ import {
 import { defaultBudgetMin } from '../../../rules/jobs/budget.ts'
 import type { JobDocument } from '../../../rules/jobs/job.ts'
 import { compileRequirement } from '../../../rules/jobs/requirements.ts'
-import { mayGo } from '../../../rules/jobs/users/account-map.ts'
+import { mayExport } from '../../../rules/jobs/users/account-map.ts'
 import { allocationNamed } from '../../../rules/jobs/users/allowance.ts'
-import { unfit, type UnfitReason } from '../../../rules/market/announce.ts'
+import { ineligibilityOf, type IneligibleReason } from '../../../rules/market/announce.ts'
 import {
-  askedAttributes,
+  priceAttributes,
   offerAttributes,
   pricesOf,
   type ClusterOffer,
@@ -90,7 +90,7 @@ function offersToPrice(reader: Reader, document: JobDocument): readonly ClusterO
 }
 
 /** Returns the offers of the other sites that could run the job. */
-export function fitOffers(reader: Reader, document: JobDocument): readonly ClusterOffer[] {
+export function eligibleOffers(reader: Reader, document: JobDocument): readonly ClusterOffer[] {
   return [...reader.view.entries('offers')]
     .map(([, { offer }]) => offer)
     .filter(
@@ -103,22 +103,22 @@ function whyUnfit(
   { view, self, now }: Reader,
   document: JobDocument,
   offer: ClusterOffer,
-): UnfitReason | undefined {
+): IneligibleReason | undefined {
   const own = offer.site === self.site
   const compiled =
     document.requirements === '' ? undefined : compileRequirement(document.requirements)
   const usesCredit = !own && allocationNamed(self.people, document) === undefined
   const owner = { user: document.user, project: document.project ?? '' }
-  return unfit(document, compiled?.ok ? compiled.value : undefined, microcredits(microcreditsMax), {
+  return ineligibilityOf(document, compiled?.ok ? compiled.value : undefined, microcredits(microcreditsMax), {
     offer,
     own,
     up: true,
     rank: 0n,
     attributes: {
       ...offerAttributes(offer),
-      ...askedAttributes(offer, pricedTask(self.site, document), now),
+      ...priceAttributes(offer, pricedTask(self.site, document), now),
     },
-    mayGo: own || mayGo(self.accounts, owner, offer.site),
+    mayGo: own || mayExport(self.accounts, owner, offer.site),
     taskCap: highestCap({ self }, document, offer, 1_000),
     creditLeft: !usesCredit
       ? undefined

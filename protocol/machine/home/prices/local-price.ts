@@ -4,7 +4,7 @@
 import { zeroMicrocredits, type Microcredits } from '../../../base/units.ts'
 import type { JobDocument } from '../../../rules/jobs/job.ts'
 import { allocationNamed } from '../../../rules/jobs/users/allowance.ts'
-import { askedPrice } from '../../../rules/market/offer.ts'
+import { currentPriceOf } from '../../../rules/market/offer.ts'
 import { pricedTask } from '../../../rules/market/prices.ts'
 import type { OwnPrice } from '../../model/home-records.ts'
 import type { Turn } from '../../model/turn.ts'
@@ -19,7 +19,7 @@ export function ownPrice({ view, self, now }: Turn, document: JobDocument): OwnP
   const offer = view.get('offers', self.site)?.offer
   const isGranted = allocationNamed(self.people, document) !== undefined
   if (factorPermille === 0 || isGranted || !offer) return undefined
-  return { rates: askedPrice(offer, pricedTask(self.site, document), now).rates, factorPermille }
+  return { rates: currentPriceOf(offer, pricedTask(self.site, document), now).rates, factorPermille }
 }
 
 /** Returns the maximum cost of one task at the home. */

@@ -5,9 +5,9 @@ import type { SiteName } from '../../../base/ids.ts'
 import type { Microcredits } from '../../../base/units.ts'
 import { completionSeconds } from '../../../rules/market/award.ts'
 import { pricesOf } from '../../../rules/market/offer.ts'
-import { askedBy, tooExpensive } from '../../../rules/market/price-limits.ts'
+import { bidPricesOf, tooExpensive } from '../../../rules/market/price-limits.ts'
 import { pricedTask, ratesFor, rowFor, type PriceRow } from '../../../rules/market/prices.ts'
-import type { WishedJob } from '../../model/current-job.ts'
+import type { ConstrainedJob } from '../../model/current-job.ts'
 import type { Turn } from '../../model/turn.ts'
 import type { BidEntry } from './bid-entry.ts'
 import { ownTaskCap } from './local-price.ts'
@@ -20,7 +20,7 @@ import { taskCapOf } from './task-cap.ts'
  */
 export function entryAtBegin(
   atBegin: Turn,
-  document: WishedJob,
+  document: ConstrainedJob,
   entry: BidEntry,
   waitSeconds: number,
 ): BidEntry {
@@ -32,7 +32,7 @@ export function entryAtBegin(
   const detail =
     row &&
     document.at_most &&
-    tooExpensive(document.at_most, askedBy(ratesFor(row, task), 1_000, row, task))
+    tooExpensive(document.at_most, bidPricesOf(ratesFor(row, task), 1_000, row, task))
   return {
     ...entry,
     bid,
@@ -47,7 +47,7 @@ export function entryAtBegin(
  */
 export function capAtBegin(
   atBegin: Turn,
-  document: WishedJob,
+  document: ConstrainedJob,
   site: SiteName,
 ): Microcredits | undefined {
   if (site === atBegin.self.site) return ownTaskCap(atBegin, document)
@@ -58,7 +58,7 @@ export function capAtBegin(
 
 function rowAt(
   { view, self, now }: Turn,
-  document: WishedJob,
+  document: ConstrainedJob,
   site: SiteName,
 ): PriceRow | undefined {
   const offer = view.get('offers', site)?.offer

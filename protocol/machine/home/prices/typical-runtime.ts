@@ -9,7 +9,7 @@ const tasksMin = 3n
  * Returns the mean runtime on the reference core, or undefined with fewer than three completed
  * tasks.
  */
-export function usualSeconds(
+export function typicalSeconds(
   { view }: Pick<Turn, 'view'>,
   { name, key }: Pick<JobDocument, 'name' | 'key'>,
 ): number | undefined {

@@ -2,8 +2,8 @@
 
 import type { JobId, SiteName } from '../../../base/ids.ts'
 import type { JobDocument } from '../../../rules/jobs/job.ts'
-import { lackOf, needsOf } from '../../../rules/jobs/needs.ts'
-import { askedPrice, offerHoldings, type ClusterOffer } from '../../../rules/market/offer.ts'
+import { checkResources, needsOf } from '../../../rules/jobs/needs.ts'
+import { currentPriceOf, offerResources, type ClusterOffer } from '../../../rules/market/offer.ts'
 import { pricedTask } from '../../../rules/market/prices.ts'
 import { documentNow } from '../../model/current-job.ts'
 import type { Job } from '../../model/home-records.ts'
@@ -54,7 +54,7 @@ export function cheapestTask(
   const document = documentNow(view, id)!
   const caps = offers
     .map((offer) => {
-      const { rates, factorPermille } = askedPrice(offer, pricedTask(self.site, document), now)
+      const { rates, factorPermille } = currentPriceOf(offer, pricedTask(self.site, document), now)
       return taskCapOf(document, rates, factorPermille)
     })
     .filter((cap) => cap > 0n)
@@ -67,6 +67,6 @@ function couldRun(offer: ClusterOffer, document: JobDocument): boolean {
   return (
     (sites.length === 0 || sites.includes(offer.site)) &&
     walltime <= offer.walltime_seconds_max &&
-    lackOf({ cores, memory_mib, needs: needsOf(document) }, offerHoldings(offer)).ok
+    checkResources({ cores, memory_mib, needs: needsOf(document) }, offerResources(offer)).ok
   )
 }

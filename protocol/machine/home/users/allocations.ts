@@ -5,7 +5,7 @@ import type { Sid, SiteName } from '../../../base/ids.ts'
 import { microcredits } from '../../../base/units.ts'
 import { isSameProject } from '../../../rules/jobs/users/project-name.ts'
 import { directionKey, freeOf, type GrantRecord } from '../../../rules/ledger/tables.ts'
-import { isOfPresentEpoch } from '../../links/epoch-start.ts'
+import { isOfCurrentEpoch } from '../../links/epoch-start.ts'
 import { whyNoPublicStatements } from '../../links/readiness.ts'
 import type { AllocationUsage } from '../../model/relation-records.ts'
 import type { Turn } from '../../model/turn.ts'
@@ -26,7 +26,7 @@ export function grantNamed({ view, self, now }: Turn, name: string): GrantRecord
         grant.startsEpochMs <= now &&
         now <= grant.untilEpochMs,
     )
-  const usable = withoutResting(view, ours)
+  const usable = withoutSuspended(view, ours)
   let best: GrantRecord | undefined
   for (const grant of usable.length > 0 ? usable : ours) {
     if (!best || freeOf(grant) > freeOf(best)) best = grant
@@ -35,13 +35,13 @@ export function grantNamed({ view, self, now }: Turn, name: string): GrantRecord
 }
 
 /** [GRANT-3] Returns the allocations whose credit holds are all known to be in the local log. */
-export function withoutResting(
+export function withoutSuspended(
   view: Reader,
   grants: readonly GrantRecord[],
 ): readonly GrantRecord[] {
   return grants.length === 0 || unclosedMember(view) === undefined
     ? grants
-    : grants.filter((grant) => isOfPresentEpoch(view, grant))
+    : grants.filter((grant) => isOfCurrentEpoch(view, grant))
 }
 
 function unclosedMember(view: Reader): SiteName | undefined {
@@ -97,9 +97,9 @@ export function strandedHolds(
  * Returns why the allocation cannot be spent now. [GRANT-3] A member's log may contain holds that
  * the local log has lost. [DELIVER-8] Cosignatures cannot be requested from witnesses yet.
  */
-export function restOfAllocations(turn: Turn, grant: GrantRecord | undefined): string | undefined {
+export function whyAllocationSuspended(turn: Turn, grant: GrantRecord | undefined): string | undefined {
   const site = grant && unclosedMember(turn.view)
-  if (grant && site !== undefined && !isOfPresentEpoch(turn.view, grant)) {
+  if (grant && site !== undefined && !isOfCurrentEpoch(turn.view, grant)) {
     return (
       `this site started a new epoch that ${site} has not confirmed yet; earlier allocations ` +
       `are suspended until it does, but ${grant.authority} can grant a new one`

@@ -4,7 +4,7 @@
 
 import { monthOf } from '../../../base/months.ts'
 import { monthsOfPeriod } from '../../../rules/jobs/users/allowance.ts'
-import { keepNotice } from '../../ledger/notices.ts'
+import { queueNotice } from '../../ledger/notices.ts'
 import { payerAt, spendingKeys } from '../../ledger/spending.ts'
 import { documentNow } from '../../model/current-job.ts'
 import type { Job } from '../../model/home-records.ts'
@@ -38,7 +38,7 @@ export function noteAllowance(turn: Turn, job: Job): void {
   if (isFull && view.get('allowancesTold', key) === undefined) return count(turn, 'notices_dropped')
   view.put('allowancesTold', key, which)
   const { budget, notify_to: to = '' } = document
-  keepNotice(turn, `budget/allowance/${key}`, {
+  queueNotice(turn, `budget/allowance/${key}`, {
     ...noticeOf(turn, 'budget', job, { budget, to }),
     allowance: { name: payer.name, ...nearly, until },
   })

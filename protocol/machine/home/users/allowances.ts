@@ -12,10 +12,10 @@ import {
   monthsOfPeriod,
   nearlySpentOf,
   slicedProject,
-  standingOf,
+  allowanceStatusOf,
   type NearlySpent,
   type Payer,
-  type Standing,
+  type AllowanceStatus,
 } from '../../../rules/jobs/users/allowance.ts'
 import { periodOf } from '../../../rules/jobs/users/slices.ts'
 import type { Obstacle } from '../../../rules/jobs/wait-reason.ts'
@@ -42,7 +42,7 @@ export function allowanceFor(
 ):
   | {
       readonly payer: Payer
-      readonly standing: Standing
+      readonly standing: AllowanceStatus
       readonly nearlySpent?: NearlySpent | undefined
     }
   | undefined {
@@ -51,11 +51,11 @@ export function allowanceFor(
   const { each, ...shared } = withTopups(turn, found)
   const payer = who.user === '' || each === undefined ? shared : { ...shared, each }
   const [all, own] = spendingKeys(payer, who.user).map((key) => spendingAt(turn, payer, key))
-  const spent = clampMicrocredits(all!.spent + givenAway(turn, payer))
+  const spent = clampMicrocredits(all!.spent + grantedToOthers(turn, payer))
   const user = payer.isProject ? own : undefined
   const sums = { ...all!, spent }
   const nearlySpent = nearlySpentOf(payer, sums, user)
-  return { payer, standing: standingOf(payer, sums, user), nearlySpent }
+  return { payer, standing: allowanceStatusOf(payer, sums, user), nearlySpent }
 }
 
 /** Returns a key that sorts by month. */
@@ -76,7 +76,7 @@ function withTopups({ view, now }: SpendingReader, payer: Payer): Payer {
  * [SLICE-3] Returns the part of a project's allowance granted to other homes in this period, which
  * counts as spent.
  */
-export function givenAway(
+export function grantedToOthers(
   { view, self, now }: SpendingReader,
   { name, isProject, allowance }: Payer,
 ): bigint {
@@ -147,13 +147,13 @@ export function allowanceObstacle(
 }
 
 /** Returns the maximum cost of one task in a period in which nothing has been spent yet. */
-export function wholeAllowance(turn: Turn, who: JobPayer): Microcredits | undefined {
+export function fullAllowance(turn: Turn, who: JobPayer): Microcredits | undefined {
   const payer = allowanceFor(turn, who)?.payer
   return payer && limitOf(payer)
 }
 
 function limitOf(payer: Payer): Microcredits | undefined {
-  return standingOf(payer, { spent: zeroMicrocredits, held: zeroMicrocredits }).left
+  return allowanceStatusOf(payer, { spent: zeroMicrocredits, held: zeroMicrocredits }).left
 }
 
 /**

@@ -7,7 +7,7 @@ import { sha256Hex } from '../../../base/crypto.ts'
 import { countSpending } from '../../ledger/spending.ts'
 import type { Job } from '../../model/home-records.ts'
 import { answer, setTimer, type Turn } from '../../model/turn.ts'
-import { onForget } from '../jobs.ts'
+import { onPurge } from '../jobs.ts'
 import { isWaitedFor } from '../waiting.ts'
 
 interface Erasure {
@@ -33,7 +33,7 @@ export function eraseUser(turn: Turn, { request, user, pseudonym }: Erasure): vo
   }
   // Nothing below can fail.
   for (const { id } of jobs) {
-    onForget(turn, id)
+    onPurge(turn, id)
     setTimer(turn, `forget/${id}`, undefined)
   }
   for (const [id, { ssh, how, sinceEpochMs }] of keys) {

@@ -7,7 +7,7 @@ import { parseRanges, rangesValues } from '../../../base/ranges.ts'
 import type { Microcredits } from '../../../base/units.ts'
 import type { NoticeKind } from '../../../rules/jobs/constraints.ts'
 import { taskReasonOf } from '../../../rules/jobs/legacy-reasons.ts'
-import { keepNotice } from '../../ledger/notices.ts'
+import { queueNotice } from '../../ledger/notices.ts'
 import { documentNow } from '../../model/current-job.ts'
 import type { Job } from '../../model/home-records.ts'
 import type { JobNotice } from '../../model/notice-records.ts'
@@ -33,7 +33,7 @@ export function note(turn: Turn, kind: NoticeKind, job: Job): void {
   const { budget, tasks, notify_to: to = '' } = documentNow(turn.view, job.id)!
   const failure =
     (kind === 'fail' || kind === 'end') && job.failed > 0 && firstFailure(turn, job.id, tasks)
-  keepNotice(turn, `${kind}/${job.id}`, {
+  queueNotice(turn, `${kind}/${job.id}`, {
     ...noticeOf(turn, kind, job, { budget, to }),
     ...(failure && { failure }),
   })

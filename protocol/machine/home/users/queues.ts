@@ -12,15 +12,15 @@ import type { JobDocument } from '../../../rules/jobs/job.ts'
 import {
   admitted,
   basePoints,
-  faded,
+  decayedUsage,
   noUse,
   pointParts,
   pointsOf,
   queueOf,
-  roomIn,
+  queueHeadroom,
   type PointParts,
   type QueueRefusal,
-  type QueueRoom,
+  type QueueHeadroom,
   type QueueRule,
   type QueueRules,
   type QueueUse,
@@ -30,7 +30,7 @@ import type { Job } from '../../model/home-records.ts'
 import { auctionKey, type CoreTables } from '../../model/tables.ts'
 import type { Turn } from '../../model/turn.ts'
 
-const unlimited: QueueRoom = { tasks: limits.tasksPerJob, why: '' }
+const unlimited: QueueHeadroom = { tasks: limits.tasksPerJob, why: '' }
 
 function allKey(queue: string): string {
   return `${queue}/`
@@ -94,11 +94,11 @@ export function countQueues(turn: Turn): void {
 }
 
 /** [QUEUE-5] [QUEUE-7] Returns how many more tasks of a job may be placed now, or why none may. */
-export function queueRoom(
+export function queueCapacity(
   turn: Turn,
   job: Job,
   urgent: Job | undefined = urgentJob(turn),
-): QueueRoom {
+): QueueHeadroom {
   const rules = turn.self.queues
   if (!rules) return unlimited
   const document = documentNow(turn.view, job.id)
@@ -115,8 +115,8 @@ export function queueRoom(
   return ownCapacity(turn, rules, queue, job.user)
 }
 
-function ownCapacity(turn: Turn, rules: QueueRules, queue: QueueRule, user: string): QueueRoom {
-  return roomIn(
+function ownCapacity(turn: Turn, rules: QueueRules, queue: QueueRule, user: string): QueueHeadroom {
+  return queueHeadroom(
     rules,
     queue,
     {
@@ -184,7 +184,7 @@ export function goesFirst(turn: Turn, job: Job): Job | undefined {
   for (const other of turn.view.those('jobs', hasWaiting)) {
     if (other.idleRounds > 0 || other.id === job.id) continue
     const name = documentNow(turn.view, other.id)?.queue ?? rules!.byDefault
-    if (name === queue.name && queueRoom(turn, other, urgent).tasks > 0) waiting.push(other)
+    if (name === queue.name && queueCapacity(turn, other, urgent).tasks > 0) waiting.push(other)
   }
   const [first] = firstOf(turn, [job, ...waiting], 1)
   return first && first.id !== job.id ? first : undefined
@@ -216,7 +216,7 @@ export function firstOf(turn: Ordering, jobs: readonly Job[], limit: number): Jo
 }
 
 function orderOf(turn: Ordering, jobs: readonly Job[]): (a: Job, b: Job) => number {
-  const worth = standings(turn, jobs)
+  const worth = jobPriorities(turn, jobs)
   const worthOf = ({ id }: Job): number => {
     const parts = worth.get(id)
     return parts ? pointsOf(parts) : 0
@@ -226,7 +226,7 @@ function orderOf(turn: Ordering, jobs: readonly Job[]): (a: Job, b: Job) => numb
 }
 
 /** Returns the priority points of each job. Jobs without an existing queue have no entry. */
-export function standings(turn: Ordering, jobs: readonly Job[]): ReadonlyMap<JobId, PointParts> {
+export function jobPriorities(turn: Ordering, jobs: readonly Job[]): ReadonlyMap<JobId, PointParts> {
   const rules = turn.self.queues
   const all = new Map<JobId, PointParts>()
   if (!rules) return all
@@ -246,7 +246,7 @@ function usedPermilleOf({ view, now }: Ordering, rules: QueueRules): (user: stri
   const shares = new Map<string, number>()
   let all = 0
   for (const [user, used] of view.entries('used')) {
-    const share = faded(used, now, rules.fairHalfLifeSeconds)
+    const share = decayedUsage(used, now, rules.fairHalfLifeSeconds)
     shares.set(user, share)
     all += share
   }
@@ -262,14 +262,14 @@ export function noteUsed(turn: Turn, user: string, coreSeconds: number): void {
   const known = turn.view.get('used', user)
   if (!known && [...turn.view.entries('used')].length >= usersTrackedMax)
     evictLeastUsed(turn, rules)
-  const before = known ? faded(known, turn.now, rules.fairHalfLifeSeconds) : 0
+  const before = known ? decayedUsage(known, turn.now, rules.fairHalfLifeSeconds) : 0
   turn.view.put('used', user, { coreSeconds: before + coreSeconds, atEpochMs: turn.now })
 }
 
 function evictLeastUsed({ view, now }: Turn, rules: QueueRules): void {
   let least: { user: string; left: number } | undefined
   for (const [user, used] of view.entries('used')) {
-    const left = faded(used, now, rules.fairHalfLifeSeconds)
+    const left = decayedUsage(used, now, rules.fairHalfLifeSeconds)
     if (!least || left < least.left) least = { user, left }
   }
   if (least) view.remove('used', least.user)

@@ -9,7 +9,7 @@ import { countSpending } from '../../ledger/spending.ts'
 import type { EventOf } from '../../model/events.ts'
 import type { CoreTables } from '../../model/tables.ts'
 import { answer, setTimer, type Turn } from '../../model/turn.ts'
-import type { HeardProject, KnownKey } from '../../model/user-records.ts'
+import type { CachedProject, KnownKey } from '../../model/user-records.ts'
 
 const keysEachMax = 64
 const keysMax = 100_000
@@ -132,7 +132,7 @@ export function onKeyEnded({ view }: Turn, key: string): void {
 }
 
 /** Revokes all keys of a user who has left or whose name has been reassigned. */
-export function onUserForgotten(turn: Turn, { request, user }: EventOf<'personForgotten'>): void {
+export function onUserRemoved(turn: Turn, { request, user }: EventOf<'personForgotten'>): void {
   const found = keysOf(turn.view, user).filter(([, one]) => one.state !== 'forgotten')
   if (found.length === 0) {
     const detail = `${user} has no keys at this site`
@@ -146,12 +146,12 @@ export function onUserForgotten(turn: Turn, { request, user }: EventOf<'personFo
 }
 
 /** [SLICE-1] Caches a project's settings for use while its authority is unreachable. */
-export function onProjectHeard(
+export function onProjectReceived(
   turn: Turn,
   { project, heard: received }: EventOf<'projectHeard'>,
 ): void {
   const known = turn.view.get('projects', project)
-  const text = ({ people, each, most, isSlow }: HeardProject): string =>
+  const text = ({ people, each, most, isSlow }: CachedProject): string =>
     [...people, each?.amount, each?.period, most, isSlow].join(' ')
   if (known && text(known) === text(received)) return
   turn.view.put('projects', project, received)

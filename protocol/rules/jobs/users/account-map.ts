@@ -112,7 +112,7 @@ function bad(expected: string, got: string): Outcome<never, BadRule> {
 }
 
 /** [ACCOUNT-2] Checks whether the home's export rules allow this user's job to run at the site. */
-export function mayGo(
+export function mayExport(
   rules: AccountRules | undefined,
   { user, project }: { readonly user: string; readonly project: string },
   site: SiteName,

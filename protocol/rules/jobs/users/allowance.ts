@@ -11,7 +11,7 @@ export type Period = keyof typeof monthsOf
 export const longestPeriodMonths = 12
 
 /** What happens to jobs when an allowance is exhausted. */
-export type Beyond =
+export type OverrunPolicy =
   /** Jobs wait for the next period. */
   | 'stop'
   /** Jobs run at the lowest priority, up to the additional amount `over`. */
@@ -23,7 +23,7 @@ export interface Allowance {
   /** Amount granted per period. */
   readonly gets: Microcredits
   readonly period: Period
-  readonly beyond: Beyond
+  readonly beyond: OverrunPolicy
   readonly over: Microcredits
 }
 
@@ -120,7 +120,7 @@ export interface Spending {
   readonly held: Microcredits
 }
 
-export type Standing = Spending & {
+export type AllowanceStatus = Spending & {
   /** Amount available for further tasks; undefined if unlimited. */
   readonly left: Microcredits | undefined
   /** Whether the base allowance is exhausted, so that jobs run at the lowest priority. */
@@ -131,7 +131,7 @@ export type Standing = Spending & {
  * [ALLOW-2] [ALLOW-6] [ALLOW-7] Computes the remaining allowance. `own` is the requesting user's
  * spending within a project.
  */
-export function standingOf(payer: Payer, all: Spending, own: Spending = all): Standing {
+export function allowanceStatusOf(payer: Payer, all: Spending, own: Spending = all): AllowanceStatus {
   const { gets, beyond, over } = payer.allowance
   const used = all.spent + all.held
   const max = beyond === 'slow' ? gets + over : gets
@@ -170,7 +170,7 @@ export function nearlySpentOf(
 }
 
 /** Parses an allowance such as `100 cr a month`. */
-export function parseGets(text: string): Pick<Allowance, 'gets' | 'period'> | undefined {
+export function parseAllowanceAmount(text: string): Pick<Allowance, 'gets' | 'period'> | undefined {
   const [, amount = '', period = ''] =
     /^(.*\S)\s+(?:a|per)\s+(month|quarter|year)$/.exec(text.trim().toLowerCase()) ?? []
   const gets = parseCredits(amount)

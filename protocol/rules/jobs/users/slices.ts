@@ -36,7 +36,7 @@ export function periodOf(
 }
 
 /** Returns the maximum that may be spent in a period. */
-export function mostOf({ gets, beyond, over }: Allowance): Microcredits {
+export function periodLimitOf({ gets, beyond, over }: Allowance): Microcredits {
   return beyond === 'slow' ? clampMicrocredits(gets + over) : gets
 }
 
@@ -80,7 +80,7 @@ export function nextSlice(
     given.filter(({ startsEpochMs }) => startsEpochMs > nowMs - ms)
   if (since(sliceEveryMs).some((slice) => slice.grantee === grantee)) return undefined
   if (since(dayMs).length >= slicesPerDayMax) return undefined
-  const rest = mostOf(allowance) - used
+  const rest = periodLimitOf(allowance) - used
   // A remainder that cannot pay for the task is kept for other homes and for cheaper tasks.
   if (rest <= 0n || wanted > rest) return undefined
   const part = rest / BigInt(homesOf(project) + 1)

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import type { JobSummary } from '../../../../node/http/api/jobs.ts'
 import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import { parseSealed } from '../../../../protocol/base/envelope.ts'
-import { likeName } from '../../../../protocol/base/name-pattern.ts'
+import { matchesNamePattern } from '../../../../protocol/base/name-pattern.ts'
 import { attributesName } from '../../../../protocol/rules/jobs/file-attributes.ts'
 import { unpackManifest, unpackRoot } from '../../../../protocol/rules/jobs/manifest.ts'
 import type { Context } from '../../../harness.ts'
@@ -141,7 +141,7 @@ export async function openRig(ctx: Context): Promise<Rig> {
               .filter(
                 (one) =>
                   (query['name'] === undefined || one.name === query['name']) &&
-                  (query['like'] === undefined || likeName(query['like'], one.name)),
+                  (query['like'] === undefined || matchesNamePattern(query['like'], one.name)),
               )
               .slice(Number(query['skip'] ?? 0))
               .slice(0, Number(query['limit'])),

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { openClient } from '../../../../cli/base/client.ts'
 import type { Context as Command } from '../../../../cli/base/command.ts'
 import type { Terminal } from '../../../../cli/base/terminal.ts'
-import { listAgain, lookAfterMs } from '../../../../cli/compat/batch/late-files.ts'
+import { rescanDue, rescanDelayMs } from '../../../../cli/compat/batch/late-files.ts'
 import { openRecords } from '../../../../cli/compat/batch/records.ts'
 import { listShare, shareAt } from '../../../../cli/compat/batch/share.ts'
 import { manifestOf } from '../../../../protocol/rules/jobs/manifest.ts'
@@ -33,7 +33,7 @@ async function helper(ctx: Context, rig: Rig): Promise<(afterMs: number) => Prom
   return (afterMs) => {
     const terminal = terminalAt(afterMs)
     const client = openClient(directory)
-    return listAgain(
+    return rescanDue(
       { terminal, directory, client: () => client } as unknown as Command,
       openRecords(terminal),
     )
@@ -48,8 +48,8 @@ t('what is written just after the submission reaches the job', async (ctx) => {
   const { id, body } = rig.job()
   assert.equal([body['begin_ms'], Object.keys(sent(rig))], [fixtureEpochMs + 10_000, ['job.sh']])
   put(rig, { late: 'here' })
-  assert.equal([await look(lookAfterMs - 1), rig.requests], [1, []])
-  assert.equal(await look(lookAfterMs), 0)
+  assert.equal([await look(rescanDelayMs - 1), rig.requests], [1, []])
+  assert.equal(await look(rescanDelayMs), 0)
   const [{ verb, job, change } = {}] = rig.requests as {
     verb?: string
     job?: string
@@ -58,7 +58,7 @@ t('what is written just after the submission reaches the job', async (ctx) => {
   assert.equal([verb, job, change?.['begin_ms'], change?.['inputs_bytes']], ['alter', id, 0, 188])
   assert.equal(sent(rig, String(change?.['inputs'])), { ...script, late: 'here' })
   await rig.call('slurm/sbatch', '--begin', 'now+1hour', 'job.sh')
-  assert.equal(await look(2 * lookAfterMs), 0)
+  assert.equal(await look(2 * rescanDelayMs), 0)
   assert.equal(rig.requests[1]?.['change'], { begin_ms: fixtureEpochMs + 3_600_000 })
 })
 

@@ -3,8 +3,8 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { BatchShell } from '../../../../node/scheduler/batch/dialect.ts'
-import { sharingAnswers, watchRecords } from '../../../../node/scheduler/batch/query-batching.ts'
-import { restored } from '../../../../node/scheduler/batch/tranches.ts'
+import { memoizingShell, watchRecords } from '../../../../node/scheduler/batch/query-batching.ts'
+import { restoreTranche } from '../../../../node/scheduler/batch/tranches.ts'
 import { clock } from '../../../../node/system/clock.ts'
 import { assert, suite } from '../../../harness.ts'
 
@@ -13,7 +13,7 @@ const tag = '00000000000000aa'
 
 t('a start or end record causes a bounded number of hints', (ctx) => {
   const directory = ctx.tmp()
-  const tranche = restored({
+  const tranche = restoreTranche({
     sequence: 1,
     note: { jobId: '7', cancelled: [] },
     submission: {
@@ -53,7 +53,7 @@ t('a start or end record causes a bounded number of hints', (ctx) => {
 
 t('equal commands of one round run once', async () => {
   const asked: string[] = []
-  const shell = sharingAnswers({
+  const shell = memoizingShell({
     environment: {},
     path: (program) => program,
     run: () => assert.fail('not used'),

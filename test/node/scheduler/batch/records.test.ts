@@ -13,7 +13,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
-import { leaveNote } from '../../../../node/scheduler/batch/control.ts'
+import { writeControlFiles } from '../../../../node/scheduler/batch/control.ts'
 import { batchShell } from '../../../../node/scheduler/batch/shell.ts'
 import {
   batchTasks,
@@ -89,13 +89,13 @@ t("a word for a job's script goes into no pipe, and into no file of the node's",
   ]
   for (const base of bases) {
     for (const word of words) {
-      const left = leaveNote(shell, [base], word, undefined, never)
+      const left = writeControlFiles(shell, [base], word, undefined, never)
       await assert.rejects(left, /ENXIO|ELOOP|replaced by the job/)
     }
   }
   assert.equal(readFileSync(key, 'utf8'), 'secret')
   const plain = join(own, 'plain')
-  for (const word of [...words, ...words]) await leaveNote(shell, [plain], word, undefined, never)
+  for (const word of [...words, ...words]) await writeControlFiles(shell, [plain], word, undefined, never)
   assert.equal(readFileSync(`${plain}.signal`, 'utf8'), 'USR1\nUSR1\n')
   assert.ok(existsSync(`${plain}.again`))
 })

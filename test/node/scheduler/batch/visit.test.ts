@@ -14,7 +14,7 @@ import {
 } from 'node:fs'
 import { join } from 'node:path'
 import { batchScript } from '../../../../node/scheduler/batch/job-script.ts'
-import { visitArguments } from '../../../../node/scheduler/batch/visit.ts'
+import { execArguments } from '../../../../node/scheduler/batch/visit.ts'
 import type { LocalAccount, Submission } from '../../../../node/scheduler/driver.ts'
 import { run, spawnPiped, type Piped } from '../../../../node/scheduler/processes/exec.ts'
 import { accountArguments } from '../../../../node/scheduler/processes/switch-account.ts'
@@ -77,7 +77,7 @@ function visitsIn({ directory }: Task): string[] {
 /** As the door to tasks does it. */
 function visit(task: Task, command: readonly string[]): { piped: Piped; code: Promise<number> } {
   const { promise, resolve } = Promise.withResolvers<number>()
-  const piped = spawnPiped([...visitArguments(task.base, undefined), ...command], {
+  const piped = spawnPiped([...execArguments(task.base, undefined), ...command], {
     env,
     cwd: '/',
     onOutput: () => {},
@@ -91,7 +91,7 @@ t('every byte and every word arrives, and so does the exit code', async (ctx) =>
   const script = 'pwd; echo "$OF_THE_JOB"; printf "<%s>" "$GRIDNODE_TASK_ID" "$@"; cat; exit 7'
   const words = ["it's", '', '$HOME `x`', "''\n\\", '*']
   const input = 'x\n'.repeat(500_000)
-  const argv = [...visitArguments(task.base, undefined), 'sh', '-c', script, 'sh', ...words]
+  const argv = [...execArguments(task.base, undefined), 'sh', '-c', script, 'sh', ...words]
   const ran = await run(argv, { env, cwd: '/', input, timeoutMs: 600_000 })
   const shown = ['4', ...words].map((one) => `<${one}>`).join('')
   const told = `${task.directory}\ntwo\n"lines"\n${shown}`
@@ -125,7 +125,7 @@ t('who rings on the same machine need not wait until the script looks', async (c
     await ended
   })
   await eventually(() => isThere('sleep 7307'), { unless: exitOf(job) })
-  const argv = [...visitArguments(join(directory, '.gridnode', tag), undefined), 'echo', 'inside']
+  const argv = [...execArguments(join(directory, '.gridnode', tag), undefined), 'echo', 'inside']
   assert.equal((await run(argv, { env, cwd: '/', timeoutMs: 600_000 })).stdout, 'inside\n')
 })
 
@@ -157,7 +157,7 @@ t('a job that goes on with another task lets in there', async (ctx) => {
   const ended = new Promise((resolve) => job.on('exit', resolve))
   const base = join(second, '.gridnode', tag)
   await eventually(() => existsSync(`${base}.start`))
-  const argv = [...visitArguments(base, undefined), 'sh', '-c', 'pwd; echo $GRIDNODE_TASK_ID; >go']
+  const argv = [...execArguments(base, undefined), 'sh', '-c', 'pwd; echo $GRIDNODE_TASK_ID; >go']
   const ran = await run(argv, { env, cwd: '/', timeoutMs: 600_000 })
   assert.equal(ran.stdout, `${second}\n5\n`, ran.stderr)
   await ended
@@ -175,7 +175,7 @@ t('whoever ends the caller ends what it has started, in whatever session that is
 
 t('nothing is left of a caller whose node was killed', async (ctx) => {
   const task = await running(ctx)
-  const words = [...visitArguments(task.base, undefined), 'sleep', '7303']
+  const words = [...execArguments(task.base, undefined), 'sleep', '7303']
   const quoted = words.map((word) => `'${word.replaceAll("'", `'\\''`)}'`).join(' ')
   // The node's part is a shell that has the caller as its child.
   const node = spawn('sh', ['-c', `${quoted}; :`], { env, stdio: 'ignore', detached: true })
@@ -202,7 +202,7 @@ t('what a task puts in the way leads to nothing of the node', async (ctx) => {
     (until cd .gridnode/*.visit-*; do sleep 0.01; done
     for name in out end begun beat; do ln -sf ${key} $name; done; echo >../../laid) 2>/dev/null & :`
   const task = await running(ctx, nobody, hostile)
-  const argv = [...visitArguments(task.base, nobody), 'echo', 'inside']
+  const argv = [...execArguments(task.base, nobody), 'echo', 'inside']
   const stop = new AbortController()
   const ended = run(argv, { env, cwd: '/', timeoutMs: 300_000, signal: stop.signal }).catch(
     (error: Error) => ({ stdout: error.message, stderr: '' }),

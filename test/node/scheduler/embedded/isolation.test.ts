@@ -19,7 +19,7 @@ import { join } from 'node:path'
 import type { EndedTask, LocalAccount, Submission } from '../../../../node/scheduler/driver.ts'
 import type { EmbeddedConfig } from '../../../../node/scheduler/embedded/config.ts'
 import { EmbeddedDriver } from '../../../../node/scheduler/embedded/driver.ts'
-import { lowered } from '../../../../node/scheduler/embedded/isolation.ts'
+import { lowerLimit } from '../../../../node/scheduler/embedded/isolation.ts'
 import { temporaryName } from '../../../../node/scheduler/processes/sandbox.ts'
 import { parseEnd } from '../../../../node/scheduler/processes/task-records.ts'
 import { assert, eventually, exitOf, suite, type Context } from '../../../harness.ts'
@@ -220,9 +220,9 @@ Max file size             unlimited            unlimited            bytes
 Max processes             2000                 3000                 processes
 Max open files            1024                 500000               files
 `
-  assert.equal(lowered(own, 'fsize', 7), { options: ['--fsize=7:7'], most: 7 })
-  assert.equal(lowered(own, 'fsize', Infinity), { options: [], most: Infinity })
-  assert.equal(lowered(own, 'nproc', 3_000), { options: [], most: 3_000 })
-  assert.equal(lowered(own, 'nproc', 10_000), { options: [], most: 3_000 })
-  assert.equal(lowered(own, 'nofile', 65_536), { options: ['--nofile=1024:65536'], most: 65_536 })
+  assert.equal(lowerLimit(own, 'fsize', 7), { options: ['--fsize=7:7'], most: 7 })
+  assert.equal(lowerLimit(own, 'fsize', Infinity), { options: [], most: Infinity })
+  assert.equal(lowerLimit(own, 'nproc', 3_000), { options: [], most: 3_000 })
+  assert.equal(lowerLimit(own, 'nproc', 10_000), { options: [], most: 3_000 })
+  assert.equal(lowerLimit(own, 'nofile', 65_536), { options: ['--nofile=1024:65536'], most: 65_536 })
 })

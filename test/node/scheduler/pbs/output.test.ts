@@ -33,7 +33,7 @@ import {
 } from '../../../../node/scheduler/pbs/torque-output.ts'
 import {
   submitArguments as torqueArguments,
-  takesIdleLimit,
+  supportsIdleLimit,
   torqueDialect,
 } from '../../../../node/scheduler/pbs/torque.ts'
 import { fixture, messages } from '../../../fixtures/said.ts'
@@ -386,7 +386,7 @@ t('asks Torque for all subjobs at once where it can', () => {
     '    pbs_version = 5.1.1',
     '    pbs_version = 6.1.2\n    idle_slot_limit = 50',
     '',
-  ].map((lines) => takesIdleLimit(server(lines)))
+  ].map((lines) => supportsIdleLimit(server(lines)))
   assert.equal(asked, [true, true, false, false, false, false])
 })
 

@@ -1,6 +1,6 @@
 // Tests which processes of a task are asked to end first, and which wait for them.
 
-import { chooseToAsk } from '../../../../node/scheduler/processes/end-request.ts'
+import { planTermination } from '../../../../node/scheduler/processes/end-request.ts'
 import type { Member } from '../../../../node/scheduler/processes/task-processes.ts'
 import { assert, suite } from '../../../harness.ts'
 
@@ -66,5 +66,5 @@ const cases: readonly [
 ]
 
 for (const [name, all, expected] of cases) {
-  t(name, () => assert.equal(chooseToAsk(all), expected))
+  t(name, () => assert.equal(planTermination(all), expected))
 }

@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { keepWalltime } from '../../../../node/scheduler/processes/halt.ts'
+import { enforceWalltime } from '../../../../node/scheduler/processes/halt.ts'
 import {
   bootId,
   readDescendants,
@@ -16,7 +16,7 @@ const t = suite('ending tasks')
 
 t('a walltime counts also for a task that was claimed after it', async (ctx) => {
   const base = join(ctx.tmp(), 'late.0')
-  const timer = keepWalltime({ base, walltimeMs: 10, graceMs: 0 })
+  const timer = enforceWalltime({ base, walltimeMs: 10, graceMs: 0 })
   const supervisor = spawn('sh', ['-c', 'sleep 600; exit 3'], { detached: true, stdio: 'ignore' })
   const code = once(supervisor, 'exit')
   ctx.after(() => {

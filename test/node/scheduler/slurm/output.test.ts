@@ -4,11 +4,11 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { BatchShell } from '../../../../node/scheduler/batch/dialect.ts'
 import { parseIndexes } from '../../../../node/scheduler/batch/indexes.ts'
-import { modelHere } from '../../../../node/scheduler/batch/limits.ts'
-import { placeRows } from '../../../../node/scheduler/batch/rows.ts'
+import { schedulerGpuModel } from '../../../../node/scheduler/batch/limits.ts'
+import { indexRows } from '../../../../node/scheduler/batch/rows.ts'
 import { batchShell, failureOf } from '../../../../node/scheduler/batch/shell.ts'
 import { largestTasks } from '../../../../node/scheduler/largest.ts'
-import { askAccounting, parseAccounting } from '../../../../node/scheduler/slurm/accounting.ts'
+import { querySlurmAccounting, parseAccounting } from '../../../../node/scheduler/slurm/accounting.ts'
 import {
   parseCounts,
   parseNodes,
@@ -74,12 +74,12 @@ t('gives each task its row, also where the row no longer says whose it is', () =
     `11|${index}|${state}|gn-${tagOf(9)}|5|6|0|None|\n`
   const rows = parseJobs(line('N/A', 'CANCELLED') + line('1', 'RUNNING'))
   assert.ok(rows)
-  const places = placeRows(rows, '11', 3)
+  const places = indexRows(rows, '11', 3)
   assert.equal(
     [0, 1, 2].map((place) => places.get(place)?.phase),
     ['cancelled', 'running', 'cancelled'],
   )
-  assert.equal(placeRows(rows, '12', 3).size, 0, 'an id that was used again is not ours')
+  assert.equal(indexRows(rows, '12', 3).size, 0, 'an id that was used again is not ours')
 })
 
 t('concludes nothing from a line that it cannot read', () => {
@@ -233,7 +233,7 @@ t('knows the models of processors by the names that Slurm has for them', () => {
   const models = parseNodes(`n1|main*|idle|0/8/0/8|4096|0|1:00:00|${gres}|(null)|`)?.gpuModels
   assert.equal(models, ['nvidia_a100_80gb', 'v100'])
   assert.equal(
-    ['V100', 'a100', 'h100'].map((model) => modelHere(model, models)),
+    ['V100', 'a100', 'h100'].map((model) => schedulerGpuModel(model, models)),
     ['v100', 'nvidia_a100_80gb', undefined],
   )
   const asked = withGpuModel('cores > 2 || site == "b.example"', 'a100')
@@ -299,7 +299,7 @@ t('finds the last words on a task in the accounting', () => {
   const tags = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10].map(tagOf))
   const rows = parseAccounting(fixture('sacct.txt'), tags)
   const seen = (digit: number, jobId: string, tasks = 1): unknown[] => {
-    const places = placeRows(
+    const places = indexRows(
       rows.filter(({ tag }) => tag === tagOf(digit)),
       jobId,
       tasks,
@@ -348,13 +348,13 @@ t('asks the accounting once for all, and takes silence for no answer', async () 
     user: 'grid',
   }))
   const never = new AbortController().signal
-  assert.ok((await askAccounting(shell(fixture('sacct.txt')), missing, never)).length > 0)
+  assert.ok((await querySlurmAccounting(shell(fixture('sacct.txt')), missing, never)).length > 0)
   assert.equal(
     asked.map(([program]) => program),
     ['scontrol', 'sacct'],
   )
   assert.equal(asked[1]?.slice(-2), ['--jobs=1001', '--jobs=1004'])
-  await assert.rejects(askAccounting(shell(''), missing, never), /knows none of 2 jobs/)
+  await assert.rejects(querySlurmAccounting(shell(''), missing, never), /knows none of 2 jobs/)
 })
 
 t('reads times and measures of the accounting, which may be missing', () => {

@@ -1,7 +1,7 @@
 // The end that a job is said to have is the one that it has.
 
 import {
-  paceOf,
+  estimateCompletion,
   spread,
   timeLeft,
   type Run,
@@ -142,13 +142,13 @@ t('money is told by the same tasks, and both by the records alone', () => {
     spent: 5_000_000n,
     state: { kind: 'open' },
   } as Job
-  assert.equal(paceOf(tables, job, 20 * minute), {
+  assert.equal(estimateCompletion(tables, job, 20 * minute), {
     endsAboutEpochMs: 40 * minute,
     costsAbout: '10000000',
   })
-  assert.equal(paceOf(tables, { ...job, state: { kind: 'ended' } } as Job, 20 * minute), {})
+  assert.equal(estimateCompletion(tables, { ...job, state: { kind: 'ended' } } as Job, 20 * minute), {})
   tables.get('homeTasks')!.clear()
-  const endAt = (nowMs: number): unknown => paceOf(tables, job, nowMs).endsAboutEpochMs
+  const endAt = (nowMs: number): unknown => estimateCompletion(tables, job, nowMs).endsAboutEpochMs
   assert.equal(
     [endAt(20 * minute + 9_000), endAt(20 * minute + 10_000)],
     [40 * minute, undefined],

@@ -7,7 +7,7 @@ import { jobsPage, jobValues } from '../../../../node/views/jobs/console-views.t
 import type { JobFilter } from '../../../../node/views/jobs/job-filter.ts'
 import { listJobs, type JobsQuery } from '../../../../node/views/jobs/job-list.ts'
 import type { JobId } from '../../../../protocol/base/ids.ts'
-import { likeSite } from '../../../../protocol/base/name-pattern.ts'
+import { matchesSitePattern } from '../../../../protocol/base/name-pattern.ts'
 import type { Job } from '../../../../protocol/machine/model/home-records.ts'
 import { assert, suite } from '../../../harness.ts'
 import { federation, submitJob, view, type Site } from '../../../protocol/machine/pair.ts'
@@ -114,7 +114,7 @@ t('jobs are chosen by site, queue, project and user, and left out by the same', 
   assert.equal([counts({ '-project': '?*' }), counts({ project: '?*' })], [1_501, 0])
   assert.equal(jobValues(tables, undefined).queue, [{ value: 'main', jobs: 1_501 }])
   assert.equal(
-    [likeSite('birch', 'birch.example'), likeSite('bir', 'birch.example')],
+    [matchesSitePattern('birch', 'birch.example'), matchesSitePattern('bir', 'birch.example')],
     [true, false],
   )
 })

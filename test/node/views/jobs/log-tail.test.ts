@@ -2,7 +2,7 @@
 
 import { storeTree } from '../../../../node/staging/stored-tree.ts'
 import { logPart } from '../../../../node/views/jobs/console-views.ts'
-import { beginOfLast } from '../../../../node/views/jobs/log-tail.ts'
+import { findTailOffset } from '../../../../node/views/jobs/log-tail.ts'
 import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import type { JobId } from '../../../../protocol/base/ids.ts'
 import type { Tables } from '../../../../protocol/base/tables.ts'
@@ -15,7 +15,7 @@ const mib = 1024 * 1024
 t('of a running task it is found in few questions', async () => {
   for (const size of [0, 1, mib, mib + 1, 3 * mib + 7, 1_000 * mib, 2 ** 42 + 5]) {
     let asked = 0
-    const begin = await beginOfLast(async (offset) => {
+    const begin = await findTailOffset(async (offset) => {
       asked++
       return offset < size
     }, mib)

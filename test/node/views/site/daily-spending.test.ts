@@ -1,7 +1,7 @@
 // What a person's jobs have cost by day, and what of it was for nothing.
 
 import { spentDays } from '../../../../node/views/site/daily-spending.ts'
-import { lostOf } from '../../../../protocol/accounting/failed-task-cost.ts'
+import { failedTaskCost } from '../../../../protocol/accounting/failed-task-cost.ts'
 import { assert, suite } from '../../../harness.ts'
 
 const t = suite('spent by day')
@@ -58,7 +58,7 @@ t('each job counts on the day on which its last task ended, and only those of th
 
 t('an amount is shared out by core time, or by tasks where that is not known', () => {
   const sums = { tasks: 3, failed: 1, coreSeconds: 10, amount: 100n }
-  assert.equal([lostOf(sums), lostOf({ ...sums, failedSeconds: 9 })], [33n, 90n])
-  assert.equal([lostOf({ ...sums, failed: 0 }), lostOf({ ...sums, failedSeconds: 99 })], [0n, 100n])
-  assert.equal(lostOf({ ...sums, coreSeconds: 0 }), 33n)
+  assert.equal([failedTaskCost(sums), failedTaskCost({ ...sums, failedSeconds: 9 })], [33n, 90n])
+  assert.equal([failedTaskCost({ ...sums, failed: 0 }), failedTaskCost({ ...sums, failedSeconds: 99 })], [0n, 100n])
+  assert.equal(failedTaskCost({ ...sums, coreSeconds: 0 }), 33n)
 })

@@ -9,7 +9,7 @@ import {
   endWork,
   sealEpoch,
   sealRotation,
-  takeRenewal,
+  logRenewal,
 } from '../../../../protocol/machine/federation/restore.ts'
 import { volatileTables } from '../../../../protocol/machine/model/tables.ts'
 import {
@@ -83,7 +83,7 @@ t.before.each(() => renewals.clear())
 
 function takeLost(site: Site, note: string): void {
   const trial = view(site)
-  must(takeRenewal(trial, note))
+  must(logRenewal(trial, note))
   commit(site, trial.writes())
 }
 
@@ -101,7 +101,7 @@ function recover(world: World, site: Site): void {
   }
   const root = rootSigner(site.name, identity.root)
   const { note } = must(sealEpoch(trial, root, { keys, at: world.nowMs }))
-  must(takeRenewal(trial, note))
+  must(logRenewal(trial, note))
   renewals.set(site.name, [...(renewals.get(site.name) ?? []), note])
   endWork(trial, { now: world.nowMs, keepResultsMs: 86_400_000 })
   commit(site, trial.writes())
@@ -386,7 +386,7 @@ t('[PEER-3] new keys: what the old one signs counts nowhere any more', () => {
       at: world.nowMs,
     }),
   )
-  must(takeRenewal(trial, note))
+  must(logRenewal(trial, note))
   commit(a, trial.writes())
   const signer = { ...stolen, statement: statementSigner(a.name, 1, made) }
   a.identity = { ...a.identity, signer }

@@ -1,12 +1,12 @@
 // The site's own program for prices: what it is asked, what becomes of its answers, and of none.
 // Then what an operator sees of the last calls.
 
-import { bidsAnswer } from '../../../../node/views/site/bids-view.ts'
-import { pricesAnswer } from '../../../../node/views/site/prices-view.ts'
+import { bidsResponse } from '../../../../node/views/site/bids-view.ts'
+import { pricesResponse } from '../../../../node/views/site/prices-view.ts'
 import type { SiteName } from '../../../../protocol/base/ids.ts'
 import { microcredits } from '../../../../protocol/base/units.ts'
 import { isPriceOver } from '../../../../protocol/machine/host/prices.ts'
-import { callsKept, noteCall } from '../../../../protocol/machine/host/recent-calls.ts'
+import { callsRetained, noteCall } from '../../../../protocol/machine/host/recent-calls.ts'
 import type { BidderResponse } from '../../../../protocol/machine/model/events.ts'
 import type { AnsweredCall, HostContract } from '../../../../protocol/machine/model/host-records.ts'
 import type { Self } from '../../../../protocol/machine/model/tables.ts'
@@ -306,7 +306,7 @@ t('[BIDDER-5] its factor for a stranger goes into the offer, and is asked for ag
   say({ kind: 'price', factorPermille: 2_500 })
   assert.equal(offered(), 2_000, 'no more than the tariff covers')
   const byProgram = () =>
-    pricesAnswer(host!.tables, host!.name, host!.name, made.nowMs)?.now.factorByProgram
+    pricesResponse(host!.tables, host!.name, host!.name, made.nowMs)?.now.factorByProgram
   assert.equal(byProgram(), true)
   say({ kind: 'nothing', why: 'it ended with 1' })
   assert.equal([offered(), byProgram()], [1_000, undefined], 'the load decides again')
@@ -342,14 +342,14 @@ t('the last thousand calls are kept, the oldest goes first', () => {
       within(made, host!, (turn) => noteCall(turn, { ...call, auction: String(at) }, said))
     }
   }
-  const all = { limit: callsKept, home: undefined }
+  const all = { limit: callsRetained, home: undefined }
   note(0, 3, refused)
-  const [first, ...others] = bidsAnswer(host!.tables, all).calls
+  const [first, ...others] = bidsResponse(host!.tables, all).calls
   assert.equal([first?.times, others], [3, []], 'the same refusal in a row is one line')
-  note(3, callsKept + 4, open)
+  note(3, callsRetained + 4, open)
   const kept = [...view(host!).entries('answeredCalls')].map(([key]) => key)
-  assert.equal([kept.length, kept[0]], [callsKept, `${home!.name}/4`])
-  const { total, calls: shown } = bidsAnswer(host!.tables, { limit: 2, home: home!.name })
-  assert.equal([total, shown.map(({ epochMs }) => made.nowMs - epochMs)], [callsKept, [0, 1]])
-  assert.equal(bidsAnswer(host!.tables, { ...all, home: host!.name }).calls, [])
+  assert.equal([kept.length, kept[0]], [callsRetained, `${home!.name}/4`])
+  const { total, calls: shown } = bidsResponse(host!.tables, { limit: 2, home: home!.name })
+  assert.equal([total, shown.map(({ epochMs }) => made.nowMs - epochMs)], [callsRetained, [0, 1]])
+  assert.equal(bidsResponse(host!.tables, { ...all, home: host!.name }).calls, [])
 })

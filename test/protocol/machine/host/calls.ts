@@ -1,7 +1,7 @@
 // Calls for bids that a test puts to a host itself, one after the other.
 
 import { sealAnnouncement, type Announcement } from '../../../../protocol/rules/market/announce.ts'
-import { readBidAnswer, type BidResponse } from '../../../../protocol/rules/market/bid.ts'
+import { readBidResponse, type BidResponse } from '../../../../protocol/rules/market/bid.ts'
 import { assert } from '../../../harness.ts'
 import { verifierFor } from '../../rules/market/notes.ts'
 import { tell, view, type Site, type World } from '../pair.ts'
@@ -48,7 +48,7 @@ export function bidFor(
   for (const { message } of host.out.splice(0)) {
     if (message.kind !== 'answer') continue
     const expected = { federation: home.self.federation, from: host.name, verifier }
-    const answer = assert.accepted(readBidAnswer(message.note, expected))
+    const answer = assert.accepted(readBidResponse(message.note, expected))
     tell(world, home, host, { kind: 'auction_closed', auction })
     return answer
   }

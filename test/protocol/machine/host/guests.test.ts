@@ -1,6 +1,6 @@
 // A host's administrator ends a job of another site: what becomes of its tasks, here and at home.
 
-import { guestNamed, guestsAnswer } from '../../../../node/views/site/guests-view.ts'
+import { guestNamed, guestsResponse } from '../../../../node/views/site/guests-view.ts'
 import type { TrancheId } from '../../../../protocol/base/ids.ts'
 import { assert, suite } from '../../../harness.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
@@ -56,12 +56,12 @@ function endAll(world: World, host: Site): void {
 
 t('a guest is listed with its owner, its cores and the id at the scheduler', () => {
   const [, home, host] = withJob(true)
-  const { guests, total } = guestsAnswer(host.tables, host.name, 10)
+  const { guests, total } = guestsResponse(host.tables, host.name, 10)
   const [row] = guests
   assert.equal([total, row?.home, row?.owner, row?.name], [1, home.name, 'ada', 'long'])
   assert.equal([row?.running, row?.waiting, row?.localIds], [1, 0, ['4711']])
   assert.ok(BigInt(row!.held) > 0n && row!.cores > 0)
-  assert.equal(guestsAnswer(home.tables, home.name, 10), { guests: [], total: 0 })
+  assert.equal(guestsResponse(home.tables, home.name, 10), { guests: [], total: 0 })
   const { id } = hostTranches(host)[0]!
   for (const name of ['4711', `gn-${id}`, row!.job, row!.job.slice(0, 4)]) {
     assert.equal(assert.accepted(guestNamed(host.tables, host.name, name)).row.job, row!.job)

@@ -1,7 +1,7 @@
 // Price rows by the hour, between two machines: a row that requires the whole walltime, daylight
 // saving, and what released homes read of both in the offer.
 
-import { pricesAnswer } from '../../../../node/views/site/prices-view.ts'
+import { pricesResponse } from '../../../../node/views/site/prices-view.ts'
 import { microcredits } from '../../../../protocol/base/units.ts'
 import { pricesOf } from '../../../../protocol/rules/market/offer.ts'
 import {
@@ -81,7 +81,7 @@ t('[PRICE-7] homes find the same row in the offer, for now and for later', () =>
   assert.equal(rowFor(list, taskOf(8_000), tomorrow).name, 'cheap')
   assert.equal(rowFor(list, taskOf(9_001), tomorrow).name, 'default')
   assert.equal(priceEnds(list, taskOf(3_600), world.nowMs), sunday(16, 59))
-  const [shown] = pricesAnswer(home.tables, home.name, host.name, world.nowMs)!.rows
+  const [shown] = pricesResponse(home.tables, home.name, host.name, world.nowMs)!.rows
   assert.equal([shown?.wholeWalltime, shown?.walltimeSecondsMax], [true, 9_000])
 })
 

@@ -3,7 +3,7 @@
 
 import { rangesValues } from '../../../../protocol/base/ranges.ts'
 import { microcredits } from '../../../../protocol/base/units.ts'
-import { tariffsAskedMax, tariffsKeptMax } from '../../../../protocol/machine/host/prices.ts'
+import { tariffsOnDemandMax, tariffsStoredMax } from '../../../../protocol/machine/host/prices.ts'
 import type { Self } from '../../../../protocol/machine/model/tables.ts'
 import type { SignedJob } from '../../../../protocol/rules/jobs/job.ts'
 import type { PriceRow } from '../../../../protocol/rules/market/prices.ts'
@@ -293,11 +293,11 @@ t('[PRICE-1] a row with a queue is for what that queue takes, and its tasks run 
 
 t('[PRICE-3] all homes together have it say no more than so many, and never fill its log', () => {
   const [world, home, host] = two()
-  const recent = Array(tariffsAskedMax.all).fill({ home: 'c.example', epochMs: world.nowMs })
+  const recent = Array(tariffsOnDemandMax.all).fill({ home: 'c.example', epochMs: world.nowMs })
   keep(host, 'tariffsAsked', { own: recent })
   assert.match(ask(world, [home, host], {}, 1), /^busy: .* ask again in 1h$/)
   world.nowMs += 3_600_000
-  const notes = Array.from({ length: tariffsKeptMax }, (_, at) => [String(at), 'a note'])
+  const notes = Array.from({ length: tariffsStoredMax }, (_, at) => [String(at), 'a note'])
   keep(host, 'tariffNotes', Object.fromEntries(notes))
   assert.match(ask(world, [home, host], {}, 1), /^busy: .* its ledger takes no more prices$/)
 })

@@ -2,7 +2,7 @@
 
 import { toHex } from '../../../../protocol/base/crypto.ts'
 import { append, emptyFrontier, root } from '../../../../protocol/base/merkle.ts'
-import { digestDaysKept } from '../../../../protocol/machine/ledger/daily.ts'
+import { digestRetentionDays } from '../../../../protocol/machine/ledger/daily.ts'
 import { historyFor } from '../../../../protocol/machine/ledger/history.ts'
 import type { Effect } from '../../../../protocol/machine/model/effects.ts'
 import { dayKey, snapshotKey } from '../../../../protocol/machine/model/log-records.ts'
@@ -109,7 +109,7 @@ t('records are kept for their time and then go', () => {
   const [world, home] = federation(2) as [World, Site]
   runHere(world, home, 'local')
   nextDay(world, home)
-  world.nowMs += (digestDaysKept - 3) * dayMs
+  world.nowMs += (digestRetentionDays - 3) * dayMs
   nextDay(world, home)
   assert.equal(records(home).length, 1)
   world.nowMs += 4 * dayMs

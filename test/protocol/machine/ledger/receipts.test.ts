@@ -5,7 +5,7 @@ import { formatCheckpoint } from '../../../../protocol/base/checkpoint.ts'
 import { toHex } from '../../../../protocol/base/crypto.ts'
 import { signNote } from '../../../../protocol/base/note.ts'
 import { parseTlogProof, verifyTlogProof } from '../../../../protocol/base/tlog-proof.ts'
-import type { KeptReceipt } from '../../../../protocol/machine/model/log-records.ts'
+import type { StoredReceipt } from '../../../../protocol/machine/model/log-records.ts'
 import type { MessageOf } from '../../../../protocol/machine/model/messages.ts'
 import { logOrigin, parseStatement } from '../../../../protocol/rules/ledger/statement.ts'
 import { openHead } from '../../../../protocol/rules/ledger/tables.ts'
@@ -43,10 +43,10 @@ function proven(site: Site): Receipts[] {
   )
 }
 
-function kept(site: Site): KeptReceipt[] {
+function kept(site: Site): StoredReceipt[] {
   return [...site.cold]
     .filter(([key]) => key.startsWith('receipts/'))
-    .map(([, value]) => value as KeptReceipt)
+    .map(([, value]) => value as StoredReceipt)
 }
 
 function wanted(site: Site): number {
@@ -95,7 +95,7 @@ t('[RECEIPT-1] whatever matters is proven by the log of its addressee', () => {
       .filter((one) => one.ok)
     const kinds = new Set<string>()
     for (const [key] of [...author.cold].filter(([name]) => name.startsWith('receipts/'))) {
-      const receipt = author.cold.get(key) as KeptReceipt
+      const receipt = author.cold.get(key) as StoredReceipt
       const said = entries.find(({ value }) => value.sid === key.slice('receipts/'.length))!.value
       kinds.add(said.statement.kind)
       const proof = assert.accepted(parseTlogProof(receipt.proof))

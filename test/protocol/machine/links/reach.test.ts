@@ -3,9 +3,9 @@
 
 import { compareBytes, type SiteName } from '../../../../protocol/base/ids.ts'
 import { microcredits } from '../../../../protocol/base/units.ts'
-import { holdHead, visitWitness } from '../../../../protocol/machine/ledger/head-visits.ts'
+import { refreshHead, visitWitness } from '../../../../protocol/machine/ledger/head-visits.ts'
 import { everySite } from '../../../../protocol/machine/links/directory.ts'
-import { isThere, seekClosers } from '../../../../protocol/machine/links/reach.ts'
+import { mayBeReachable, seekClosers } from '../../../../protocol/machine/links/reach.ts'
 import type { Effect } from '../../../../protocol/machine/model/effects.ts'
 import type { Turn } from '../../../../protocol/machine/model/turn.ts'
 import { creditLimit } from '../../../../protocol/rules/ledger/ledger.ts'
@@ -119,7 +119,7 @@ t('[CLOSE-1] nothing is closed with a site before it was looked for', () => {
 t('[LINK-3] who is not reached is taken for away, each time for longer', () => {
   const [world, a, , c] = circle()
   grant(world, a, c, 9n)
-  const isAway = (): boolean => !isThere({ view: view(a), self: a.self, now: world.nowMs }, c.name)
+  const isAway = (): boolean => !mayBeReachable({ view: view(a), self: a.self, now: world.nowMs }, c.name)
   assert.ok(!isAway())
   for (const seconds of [15, 30, 60]) {
     a.effects.length = 0
@@ -232,11 +232,11 @@ t('[HEAD-5] a customer shows the head that it was shown to a neighbour of that l
     })
   meet(world, a, c)
   assert.equal(
-    spokenTo((turn) => holdHead(turn, b.name)),
+    spokenTo((turn) => refreshHead(turn, b.name)),
     [],
   )
   assert.equal(
-    spokenTo((turn) => holdHead(turn, c.name)),
+    spokenTo((turn) => refreshHead(turn, c.name)),
     [`head_wanted ${c.name}`],
   )
   within(world, a, ({ view: records }) => {

@@ -3,7 +3,7 @@
 
 import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import { rangesSize, rangesValues } from '../../../../protocol/base/ranges.ts'
-import { noteRefused, whyNoWorkTaken } from '../../../../protocol/machine/host/refusals.ts'
+import { noteRefused, whyAutoDrained } from '../../../../protocol/machine/host/refusals.ts'
 import type { Job } from '../../../../protocol/machine/model/home-records.ts'
 import type { HostTranche } from '../../../../protocol/machine/model/host-records.ts'
 import { taskKey } from '../../../../protocol/machine/model/tables.ts'
@@ -131,7 +131,7 @@ t('[RUN-10] three times in a row for the site itself end its bids for a while, w
   const [world, , host] = federation(2)
   const refuse = (words: string): void =>
     within(world, host!, (turn) => noteRefused(turn, words, 1))
-  const rests = (): string | undefined => within(world, host!, whyNoWorkTaken)?.reason
+  const rests = (): string | undefined => within(world, host!, whyAutoDrained)?.reason
   refuse('refused: expired account')
   refuse('refused: expired account')
   refuse('tooLarge: memory')

@@ -1,6 +1,6 @@
 // What was done for the whole site is kept, but not for ever.
 
-import { actsMax } from '../../../../protocol/machine/operator/admin-log.ts'
+import { adminLogEntriesMax } from '../../../../protocol/machine/operator/admin-log.ts'
 import { assert, suite } from '../../../harness.ts'
 import { federation, happen, view } from '../pair.ts'
 
@@ -18,7 +18,7 @@ t('the oldest go when they are too old, or too many', () => {
   act('undrain')
   assert.equal(kept(), ['undrain'])
   const acts = site!.tables.get('acts')!
-  for (let at = 1; at < actsMax; at++) {
+  for (let at = 1; at < adminLogEntriesMax; at++) {
     acts.set(`${String(world.nowMs).padStart(15, '0')}/x${at}`, {
       epochMs: world.nowMs,
       who: 'root',
@@ -27,5 +27,5 @@ t('the oldest go when they are too old, or too many', () => {
   }
   world.nowMs += 1
   act('last')
-  assert.equal([acts.size, kept().includes('undrain'), kept().at(-1)], [actsMax, false, 'last'])
+  assert.equal([acts.size, kept().includes('undrain'), kept().at(-1)], [adminLogEntriesMax, false, 'last'])
 })

@@ -1,7 +1,7 @@
 // What two operators do by hand about claims that do not settle by themselves, and about each
 // other.
 
-import { draftedWord } from '../../../../node/api/ledger/ledger-draft.ts'
+import { previewStatements } from '../../../../node/api/ledger/ledger-draft.ts'
 import { openRows } from '../../../../node/views/site/open-items.ts'
 import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import type { Sid } from '../../../../protocol/base/ids.ts'
@@ -165,7 +165,7 @@ t('a claim beyond the reports is listed with what to do, and disputed: the rest 
 t('what would be said is known before, and nothing is said by asking', () => {
   const [world, home, , , sid] = overclaimed()
   const draft = (asked: OperatorRequest) =>
-    draftedWord(home, { kind: 'operatorRequested', asked }, world.nowMs)
+    previewStatements(home, { kind: 'operatorRequested', asked }, world.nowMs)
   const [row] = openRows(home.tables, home.name, world.nowMs)
   assert.equal([row!.asks, row!.reported], ['61000', '2000'])
   const size = (): number => view(home).get('ledgerHead', 'head')!.frontier.size

@@ -4,7 +4,7 @@ import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import type { JobId } from '../../../../protocol/base/ids.ts'
 import {
   openInheritance,
-  type LeftFiles,
+  type TaskFiles,
   type Past,
 } from '../../../../protocol/rules/jobs/inherit.ts'
 import { manifestOf, type Manifest } from '../../../../protocol/rules/jobs/manifest.ts'
@@ -56,9 +56,9 @@ let jobs = 0
 /** A job that was given what it inherits, and then did `work`. */
 function ran(
   sent: Tree,
-  from: readonly LeftFiles[],
+  from: readonly TaskFiles[],
   work: (files: Record<string, string>) => void,
-): LeftFiles {
+): TaskFiles {
   const given = laid(sent, from)
   const files = { ...shown(given.manifest) }
   work(files)
@@ -67,7 +67,7 @@ function ran(
   return { job: id, outputs: all, sent: tree(sent), given: given.manifest, past: given.past, left }
 }
 
-function laid(sent: Tree, from: readonly LeftFiles[]): { manifest: Manifest; past: Past } {
+function laid(sent: Tree, from: readonly TaskFiles[]): { manifest: Manifest; past: Past } {
   const inheritance = openInheritance()
   for (const one of from) inheritance.add(one)
   const made = inheritance.over(tree(sent))
@@ -75,8 +75,8 @@ function laid(sent: Tree, from: readonly LeftFiles[]): { manifest: Manifest; pas
   return made.value
 }
 
-const files = (sent: Tree, from: readonly LeftFiles[]): Tree => shown(laid(sent, from).manifest)
-const beside = ({ job }: LeftFiles): string => `gridnode-${Number.parseInt(job, 16)}`
+const files = (sent: Tree, from: readonly TaskFiles[]): Tree => shown(laid(sent, from).manifest)
+const beside = ({ job }: TaskFiles): string => `gridnode-${Number.parseInt(job, 16)}`
 
 t('[INHERIT-1] new, changed and deleted files, of a chain too', () => {
   const sent = { code: 'x', old: 'o', log: '1' }
@@ -102,7 +102,7 @@ t('[INHERIT-1] new, changed and deleted files, of a chain too', () => {
 t('[INHERIT-1] what no output pattern takes is no deletion', () => {
   const left = tree({ out: 'made', stdout: '' })
   const given = tree({ in: 'x', out: 'old', tmp: 'y' })
-  const legacy: LeftFiles = {
+  const legacy: TaskFiles = {
     job: '00000000ffff' as JobId,
     outputs: patterns('out', 'tmp'),
     sent: given,
@@ -172,7 +172,7 @@ t('[INHERIT-3] a file and a directory of one name', () => {
 
 t('empty directories come and go', () => {
   const given = tree({ 'a/x': '1' }, ['old'])
-  const legacy: LeftFiles = {
+  const legacy: TaskFiles = {
     job: '00000000fffe' as JobId,
     outputs: all,
     sent: given,

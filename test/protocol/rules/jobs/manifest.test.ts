@@ -11,7 +11,7 @@ import {
   describeStageRefusal,
   manifestOf,
   packTree,
-  pathFault,
+  pathErrorOf,
   sizeOf,
   unpackManifest,
   unpackRoot,
@@ -124,7 +124,7 @@ t('a manifest longer than a chunk travels in several pieces', () => {
 })
 
 t('paths that could do harm are refused, each with its fault [STAGE-3]', () => {
-  const faults: [string, ReturnType<typeof pathFault>][] = [
+  const faults: [string, ReturnType<typeof pathErrorOf>][] = [
     ['', 'empty'],
     ['x'.repeat(1025), 'too_long'],
     ['é'.repeat(600), 'too_long'],
@@ -148,7 +148,7 @@ t('paths that could do harm are refused, each with its fault [STAGE-3]', () => {
     ['.gridnode/x', 'reserved'],
   ]
   for (const [path, fault] of faults) {
-    assert.equal(pathFault(path), fault, JSON.stringify(path))
+    assert.equal(pathErrorOf(path), fault, JSON.stringify(path))
     if (fault === 'ill_formed') continue
     const refusal = assert.refused(unpackDocument(documentOf([file(path)])), 'bad_path')
     assert.equal(refusal.fault, fault)
@@ -167,7 +167,7 @@ t('paths that could do harm are refused, each with its fault [STAGE-3]', () => {
     '*',
     'é'.repeat(127),
   ]) {
-    assert.equal(pathFault(path), undefined, path)
+    assert.equal(pathErrorOf(path), undefined, path)
   }
 })
 

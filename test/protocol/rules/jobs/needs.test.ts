@@ -1,18 +1,18 @@
 // What a task needs beyond cores, memory and time: each reason, in order, at home and at the host.
 
 import {
-  chunkFault,
-  lackOf,
-  misfitOf,
+  chunkMismatch,
+  checkResources,
+  checkResourceCombination,
   needsOf,
-  type Asking,
-  type Holdings,
+  type ResourceRequest,
+  type SiteResources,
 } from '../../../../protocol/rules/jobs/needs.ts'
 import { assert, suite } from '../../../harness.ts'
 
 const t = suite('needs')
 
-const site: Holdings = {
+const site: SiteResources = {
   coresTotal: 64,
   coresPerTaskMax: 16,
   memoryMibPerTaskMax: 1_024,
@@ -22,12 +22,12 @@ const site: Holdings = {
   licences: [{ name: 'matlab', count: 2 }],
 }
 const chunk = { nodes: 2, cores: 8, memory_mib: 512, gpus: 0 }
-const small: Asking = { cores: 1, memory_mib: 64 }
-const wide: Asking = { cores: 16, memory_mib: 1_024, chunks: [chunk] }
+const small: ResourceRequest = { cores: 1, memory_mib: 64 }
+const wide: ResourceRequest = { cores: 16, memory_mib: 1_024, chunks: [chunk] }
 
-function lack(job: Asking, has: Holdings = site): string {
+function lack(job: ResourceRequest, has: SiteResources = site): string {
   const { cores, memory_mib } = job
-  const outcome = lackOf({ cores, memory_mib, needs: needsOf(job) }, has)
+  const outcome = checkResources({ cores, memory_mib, needs: needsOf(job) }, has)
   return outcome.ok ? 'fits' : outcome.refusal.reason
 }
 
@@ -72,10 +72,10 @@ t('[NEED-4] [NEED-5] [NEED-6] no more nodes, gpus or licences than there are', (
 })
 
 t('[NEED-7] the job is the sum of its chunks', () => {
-  assert.equal(chunkFault(small), undefined)
-  assert.equal(chunkFault(wide), undefined)
-  assert.match(chunkFault({ ...wide, cores: 15 }) ?? '', 'the chunks are 16 cores')
-  assert.match(chunkFault({ ...wide, gpus: 1 }) ?? '', 'the job says')
+  assert.equal(chunkMismatch(small), undefined)
+  assert.equal(chunkMismatch(wide), undefined)
+  assert.match(chunkMismatch({ ...wide, cores: 15 }) ?? '', 'the chunks are 16 cores')
+  assert.match(chunkMismatch({ ...wide, gpus: 1 }) ?? '', 'the job says')
 })
 
 t('[NEED-8] what lies in several queues or nodes is not there for one task', () => {
@@ -84,8 +84,8 @@ t('[NEED-8] what lies in several queues or nodes is not there for one task', () 
     { cores: 4, memory_mib: 1_024, walltime_seconds: 3_600 },
     { cores: 4, memory_mib: 256, walltime_seconds: 86_400 },
   ]
-  const found = (job: Asking, walltime_seconds: number, has: Partial<Holdings>): string => {
-    const outcome = misfitOf({ ...job, needs: needsOf(job), walltime_seconds }, { ...site, ...has })
+  const found = (job: ResourceRequest, walltime_seconds: number, has: Partial<SiteResources>): string => {
+    const outcome = checkResourceCombination({ ...job, needs: needsOf(job), walltime_seconds }, { ...site, ...has })
     return outcome.ok ? 'fits' : `${outcome.refusal.reason}: ${outcome.refusal.detail}`
   }
   for (const { cores, memory_mib, walltime_seconds } of largest) {

@@ -2,7 +2,7 @@
 
 import {
   enterName,
-  isHopeless,
+  canPrune,
   matchAtRoot,
   matchName,
   matchOutputs,
@@ -75,7 +75,7 @@ t('patterns that are no paths are refused', () => {
 t('a walk sees where nothing can match', () => {
   const patterns = parsed('a/b/*.txt', 'c/')
   const down = (...names: string[]): boolean =>
-    isHopeless(names.reduce((at, name) => enterName(patterns, at, name), matchAtRoot(patterns)))
+    canPrune(names.reduce((at, name) => enterName(patterns, at, name), matchAtRoot(patterns)))
   assert.equal([down('a'), down('a', 'b'), down('c', 'x', 'y')], [false, false, false])
   assert.equal([down('b'), down('a', 'x'), down('a', 'b', 'x.png')], [true, true, true])
 })

@@ -2,11 +2,11 @@
 
 import {
   admitted,
-  faded,
+  decayedUsage,
   noUse,
   pointParts,
   pointsOf,
-  roomIn,
+  queueHeadroom,
   type QueueRule,
   type QueueRules,
 } from '../../../../protocol/rules/jobs/queue.ts'
@@ -82,7 +82,7 @@ t('[QUEUE-3] [QUEUE-4] no larger jobs and no more of them', () => {
 
 t('[QUEUE-5] room is what the limits leave, with the reason when there is none', () => {
   const room = (queue: Partial<QueueRule>, all: number, own: number) =>
-    roomIn(
+    queueHeadroom(
       rules(),
       { ...open, ...queue },
       {
@@ -116,9 +116,9 @@ t('[QUEUE-6] points: queue, owner, age, the job, less what was used', () => {
 
 t('what was used fades by half', () => {
   const used = { coreSeconds: 1_000, atEpochMs: 0 }
-  assert.equal(faded(used, 0, 10), 1_000)
-  assert.equal(faded(used, 10_000, 10), 500)
-  assert.equal(faded(used, 15_000, 10), 375)
-  assert.equal(faded(used, 20_000, 10), 250)
-  assert.equal(faded(used, 10 ** 9, 10), 0)
+  assert.equal(decayedUsage(used, 0, 10), 1_000)
+  assert.equal(decayedUsage(used, 10_000, 10), 500)
+  assert.equal(decayedUsage(used, 15_000, 10), 375)
+  assert.equal(decayedUsage(used, 20_000, 10), 250)
+  assert.equal(decayedUsage(used, 10 ** 9, 10), 0)
 })

@@ -3,13 +3,13 @@
 import type { Hash, SiteName } from '../../../../protocol/base/ids.ts'
 import { limits } from '../../../../protocol/base/limits.ts'
 import {
-  encodeJoinAnswer,
+  encodeJoinResponse,
   encodeJoinRequest,
   formatJoinToken,
   joinTokenBytesMax,
   joinTokenPrefix,
   parseJoinToken,
-  readJoinAnswer,
+  readJoinResponse,
   readJoinRequest,
   secretHashOf,
   type JoinToken,
@@ -95,15 +95,15 @@ t('every single changed character is noticed or changes the meaning, never the f
 
 t('[MEMBER-2] requests and answers read back, and are bounded', () => {
   assert.equal(assert.accepted(readJoinRequest(encodeJoinRequest(request))), request)
-  assert.equal(assert.accepted(readJoinAnswer(encodeJoinAnswer(answer))), answer)
+  assert.equal(assert.accepted(readJoinResponse(encodeJoinResponse(answer))), answer)
   assert.refused(readJoinRequest(`${encodeJoinRequest(request)} `), 'malformed')
   assert.refused(readJoinRequest('{}'), 'malformed')
-  assert.refused(readJoinRequest(encodeJoinAnswer(answer)), 'malformed')
+  assert.refused(readJoinRequest(encodeJoinResponse(answer)), 'malformed')
   const long = { ...request, genesis: 'x'.repeat(limits.statementBytes + 1) }
   assert.refused(readJoinRequest(encodeJoinRequest(long)), 'malformed')
   const member = { genesis: 'g', policy: '', addresses: [], renewals: [] }
   const members = Array.from({ length: limits.sitesMax + 1 }, () => member)
   const many = { federation: 'f', members }
-  assert.refused(readJoinAnswer(encodeJoinAnswer(many)), 'malformed')
+  assert.refused(readJoinResponse(encodeJoinResponse(many)), 'malformed')
   assert.match(secretHashOf(token.secret), /^[0-9a-f]{64}$/)
 })

@@ -17,7 +17,7 @@ import {
   compareCandidates,
   readAnnouncement,
   sealAnnouncement,
-  unfit,
+  ineligibilityOf,
   type Candidate,
 } from '../../../../protocol/rules/market/announce.ts'
 import { offerAttributes } from '../../../../protocol/rules/market/offer.ts'
@@ -91,7 +91,7 @@ function goodCase(change: Partial<Case> = {}): Case {
 }
 
 function why(of: Case): string | undefined {
-  return unfit(of.job, of.requirement, of.budgetLeft, of.candidate)?.reason
+  return ineligibilityOf(of.job, of.requirement, of.budgetLeft, of.candidate)?.reason
 }
 
 const faults: readonly (readonly [string, (of: Case) => void])[] = [
@@ -188,7 +188,7 @@ t('[ANNOUNCE-2] a site without a connection is not asked', () => {
 
 t('[ANNOUNCE-17] a site whose offer has no core for a task takes no new work', () => {
   const offer = { ...goodOffer(), cores_per_task_max: 0 }
-  const found = unfit(goodJob, undefined, microcredits(100n), candidate({ offer }))
+  const found = ineligibilityOf(goodJob, undefined, microcredits(100n), candidate({ offer }))
   assert.equal(found, { reason: 'draining', detail: 'the site takes no new work' })
 })
 
@@ -197,7 +197,7 @@ t('[ANNOUNCE-6] a requirement that is not true is shown with what the site has i
   const attributes = { ...offerAttributes(goodOffer()), sandbox: 'none', cores_total: 8 }
   const compiled = compileRequirement(requirements)
   assert.ok(compiled.ok)
-  const found = unfit(
+  const found = ineligibilityOf(
     { ...goodJob, requirements },
     compiled.value,
     microcredits(100n),
@@ -217,7 +217,7 @@ t('[ANNOUNCE-3] [ANNOUNCE-4] [ANNOUNCE-5] what one task can have there is enough
   ] as const
   for (const [reason, fits, breaks, said] of cases) {
     assert.equal(why(goodCase({ job: { ...goodJob, ...fits } })), undefined)
-    const found = unfit({ ...goodJob, ...breaks }, undefined, microcredits(100n), candidate())
+    const found = ineligibilityOf({ ...goodJob, ...breaks }, undefined, microcredits(100n), candidate())
     assert.equal(found?.reason, reason)
     assert.match(found?.detail ?? '', said)
   }
@@ -235,7 +235,7 @@ t('[ANNOUNCE-6] the expression is held against the offer; what cannot be known i
   assert.equal(requires('cores_free > 4'), 'requirements')
   assert.equal(requires('os == "linux"'), 'requirements')
   const unknown: Requirement = () => refuse({ reason: 'unknown', detail: 'it says no os' } as never)
-  const found = unfit(goodJob, unknown, microcredits(100n), candidate())
+  const found = ineligibilityOf(goodJob, unknown, microcredits(100n), candidate())
   assert.equal(found, { reason: 'requirements', detail: 'it says no os' })
 })
 

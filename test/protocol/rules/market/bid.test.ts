@@ -5,12 +5,12 @@ import { seal } from '../../../../protocol/base/envelope.ts'
 import { limits } from '../../../../protocol/base/limits.ts'
 import { signNote } from '../../../../protocol/base/note.ts'
 import type { Message } from '../../../../protocol/machine/model/messages.ts'
-import { needsOf, type Asking, type Needs } from '../../../../protocol/rules/jobs/needs.ts'
+import { needsOf, type ResourceRequest, type Needs } from '../../../../protocol/rules/jobs/needs.ts'
 import { sealAnnouncement, type Announcement } from '../../../../protocol/rules/market/announce.ts'
 import {
   considerAnnouncement,
-  readBidAnswer,
-  sealBidAnswer,
+  readBidResponse,
+  sealBidResponse,
   type Bid,
   type BidResponse,
   type HostState,
@@ -73,7 +73,7 @@ function standing(change: Partial<HostState> = {}): HostState {
   }
 }
 
-function needing(more: Partial<Asking>): Needs {
+function needing(more: Partial<ResourceRequest>): Needs {
   return needsOf({ cores: 1, memory_mib: 1, ...more })!
 }
 
@@ -261,30 +261,30 @@ t('[BID-10] an answer counts only from the site that signed it', () => {
   const { statement: signer } = host.signer
   const expected = { federation: fed, from: host.site, verifier: verifierFor(host) }
   for (const good of [goodBid(), refusal]) {
-    const note = sealBidAnswer(good, signer)
-    assert.equal(assert.accepted(readBidAnswer(note, expected)), good)
+    const note = sealBidResponse(good, signer)
+    assert.equal(assert.accepted(readBidResponse(note, expected)), good)
     const body = members(good)
     const json = note.split('\n')[1] as string
     const other = good.kind === 'bid' ? 'refusal' : 'bid'
     const lies = [
       '',
       `${note}\n`,
-      sealBidAnswer({ ...good, fed: otherFed }, signer),
-      sealBidAnswer({ ...good, host: home.site }, signer),
-      sealBidAnswer(good, home.signer.statement),
-      sealBidAnswer({ ...good, host: home.site }, home.signer.statement),
-      sealBidAnswer(good, { name: signer.name, key: home.signer.statement.key }),
+      sealBidResponse({ ...good, fed: otherFed }, signer),
+      sealBidResponse({ ...good, host: home.site }, signer),
+      sealBidResponse(good, home.signer.statement),
+      sealBidResponse({ ...good, host: home.site }, home.signer.statement),
+      sealBidResponse(good, { name: signer.name, key: home.signer.statement.key }),
       note.replace('"auction":"ab', '"auction":"cd'),
       seal(other, body, signer).note,
       seal('announce', body, signer).note,
       seal(good.kind, { ...body, more: 1 }, signer).note,
       signNote(`gridnode/v1/${good.kind}\n${json.replace(':', ': ')}\n`, signer),
     ]
-    for (const lie of lies) assert.refused(readBidAnswer(lie, expected), 'malformed')
+    for (const lie of lies) assert.refused(readBidResponse(lie, expected), 'malformed')
     for (const name of Object.keys(body)) {
       const { [name]: _, ...rest } = body
       const short = seal(good.kind, rest, signer).note
-      assert.refused(readBidAnswer(short, expected), 'malformed')
+      assert.refused(readBidResponse(short, expected), 'malformed')
     }
   }
 })
@@ -293,10 +293,10 @@ t('every reason to refuse is one that a home can read', () => {
   const expected = { federation: fed, from: host.site, verifier: verifierFor(host) }
   for (const reason of ['scheduler_unknown', ...faults.map(([name]) => name)] as const) {
     const { note } = seal('refusal', { ...members(refusal), reason }, host.signer.statement)
-    assert.accepted(readBidAnswer(note, expected))
+    assert.accepted(readBidResponse(note, expected))
   }
   const { note } = seal('refusal', { ...members(refusal), reason: 'bored' }, host.signer.statement)
-  assert.refused(readBidAnswer(note, expected), 'malformed')
+  assert.refused(readBidResponse(note, expected), 'malformed')
 })
 
 function announce(world: World, from: Site, to: Site, change: Partial<Announcement>): void {
@@ -311,7 +311,7 @@ t('[BID-1] a scheduler that does not answer is the first reason, and nothing is 
     const said = asked!.out.pop()?.message
     if (said?.kind !== 'answer') return assert.fail('expected an answer')
     return must(
-      readBidAnswer(said.note, {
+      readBidResponse(said.note, {
         federation: asker!.self.federation,
         from: asked!.name,
         verifier: verifierFor(asked!.identity),
@@ -342,7 +342,7 @@ t('[BID-10] a bid of an auction that never asked, or with terms not its own, is 
   const [good] = heard.map(({ message }) => message)
   if (good?.kind !== 'answer') return assert.fail('expected an answer')
   const read = must(
-    readBidAnswer(good.note, {
+    readBidResponse(good.note, {
       federation: first!.self.federation,
       from: second!.name,
       verifier: verifierFor(second!.identity),
@@ -350,7 +350,7 @@ t('[BID-10] a bid of an auction that never asked, or with terms not its own, is 
   ) as Bid
   const theirs = view(third!).get('ownTariff', 'own')!
   const lie = (from: Site, change: Partial<Bid>): void => {
-    const note = sealBidAnswer(
+    const note = sealBidResponse(
       { ...read, host: from.name, ...change },
       from.identity.signer.statement,
     )

@@ -15,13 +15,13 @@ import type { Bid } from '../../../../protocol/rules/market/bid.ts'
 import {
   disagreement,
   tasksCommittedMax,
-  tasksPerPlace,
+  tasksPerSlot,
   tasksToCommit,
   termsFor,
   trancheCommitment,
   trancheDocumentShape,
   trancheTasks,
-  type ContractRoom,
+  type ContractCapacity,
   type OpenBid,
 } from '../../../../protocol/rules/market/contract.ts'
 import { assert, suite } from '../../../harness.ts'
@@ -282,7 +282,7 @@ t('[CONTRACT-4] what lapsed with nothing to claim is voided once both have heard
 })
 
 /** Every small room. */
-function* rooms(most: number): Iterable<ContractRoom> {
+function* rooms(most: number): Iterable<ContractCapacity> {
   for (let slots = 0; slots <= most; slots++) {
     for (let queueSlots = 0; queueSlots <= most; queueSlots++) yield { slots, queueSlots }
   }
@@ -344,8 +344,8 @@ t('of brief tasks there is a stub to the end', () => {
 })
 
 t('[CONTRACT-7] a place has as many brief tasks as take ten seconds', () => {
-  const each = (ms: number): number => tasksPerPlace({ tasks: 4, ms: 4 * ms }, 8)
-  assert.equal(tasksPerPlace({ tasks: 0, ms: 0 }, 8), 1)
+  const each = (ms: number): number => tasksPerSlot({ tasks: 4, ms: 4 * ms }, 8)
+  assert.equal(tasksPerSlot({ tasks: 0, ms: 0 }, 8), 1)
   assert.equal([0, 1, 1_250, 1_300, 3_000, 5_001, 3_600_000].map(each), [8, 8, 8, 7, 3, 1, 1])
   const room = { slots: 12, queueSlots: 4 }
   const some = { waiting: 1_000, outstanding: 0, room, slotsElsewhere: 0 }
@@ -374,7 +374,7 @@ t('tasks over several hosts all find their slot, one end at a time', () => {
 })
 
 /** Commits, ends one task, and so on; while work waits nobody has an open slot. */
-function walk(hosts: readonly ContractRoom[], total: number): void {
+function walk(hosts: readonly ContractCapacity[], total: number): void {
   const slots = hosts.map((room) => room.slots + room.queueSlots)
   const outstanding = hosts.map(() => 0)
   let [waiting, ended] = [total, 0]

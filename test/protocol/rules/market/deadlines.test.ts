@@ -2,7 +2,7 @@
 
 import {
   latestStart,
-  roomInTime,
+  capacityInTime,
   tasksInTime,
   timesOf,
 } from '../../../../protocol/rules/market/deadlines.ts'
@@ -25,11 +25,11 @@ t('[AWARD-6] a task counts with its walltime at the speed of the site', () => {
 })
 
 t('[AWARD-6] free slots and queue slots are judged by their own start', () => {
-  const at = (ms: number) => roomInTime(times(now + ms), room, now)
+  const at = (ms: number) => capacityInTime(times(now + ms), room, now)
   assert.equal(at(2 * hour), { slots: 2, queueSlots: 3 })
   assert.equal(at(1.4 * hour), { slots: 2, queueSlots: 0 })
   assert.equal(at(hour), { slots: 0, queueSlots: 0 })
-  assert.equal(roomInTime(times(0, now + 600_000), room, now), { slots: 2, queueSlots: 0 })
+  assert.equal(capacityInTime(times(0, now + 600_000), room, now), { slots: 2, queueSlots: 0 })
 })
 
 t('a site gets as many tasks as its slots can start in time, one after the other', () => {

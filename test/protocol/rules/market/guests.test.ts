@@ -5,7 +5,7 @@ import { parseHours } from '../../../../protocol/rules/jobs/hours.ts'
 import {
   guestSpan,
   guestStartBy,
-  whyNoGuest,
+  guestBlocker,
   type GuestRules,
 } from '../../../../protocol/rules/market/guests.ts'
 import { assert, suite } from '../../../harness.ts'
@@ -24,13 +24,13 @@ const hour = 3_600
 
 t('[GUEST-1] a task is taken when its whole walltime ends in time, and else told when', () => {
   const why = (day: number, time: number, walltime: number): string | undefined =>
-    whyNoGuest(rules, walltime, at(day, time))
+    guestBlocker(rules, walltime, at(day, time))
   assert.equal(why(1, 4, 3 * hour), undefined)
   assert.equal(why(1, 4, 4 * hour), 'guests until 08:00: 3h59m left')
   assert.equal(why(1, 12, 60), 'guests from 18:00 on')
   assert.equal(why(4, 20, 50 * hour), undefined, 'from Friday evening to the end of Sunday')
   assert.equal(why(4, 20, 60 * hour), 'guests until mon 00:00: 2d3h left')
-  assert.equal(whyNoGuest({ ...rules, hours: [] }, 10 ** 7, at(1, 12)), undefined)
+  assert.equal(guestBlocker({ ...rules, hours: [] }, 10 ** 7, at(1, 12)), undefined)
 })
 
 t('[GUEST-1] no drawn task that starts when it may runs when guests may not', () => {
@@ -41,7 +41,7 @@ t('[GUEST-1] no drawn task that starts when it may runs when guests may not', ()
       (minute, walltime) => {
         const now = at(0, 0, minute)
         const startBy = guestStartBy(rules, walltime, now)!
-        assert.equal(whyNoGuest(rules, walltime, now) === undefined, startBy >= now)
+        assert.equal(guestBlocker(rules, walltime, now) === undefined, startBy >= now)
         if (startBy < now) return
         for (const start of [now, startBy]) {
           for (let passed = 0; passed <= walltime; passed += 900) {

@@ -5,14 +5,14 @@ import { limits } from '../../../../protocol/base/limits.ts'
 import { signNote, type Signer } from '../../../../protocol/base/note.ts'
 import { microcredits } from '../../../../protocol/base/units.ts'
 import {
-  askedAttributes,
-  askedPrice,
+  priceAttributes,
+  currentPriceOf,
   considerOffer,
   offerAttributes,
   offerClockSkewMsMax,
   sealOffer,
   type ClusterOffer,
-  type KeptOffer,
+  type StoredOffer,
   type OfferContext,
 } from '../../../../protocol/rules/market/offer.ts'
 import { smallTask, type PricedTask } from '../../../../protocol/rules/market/prices.ts'
@@ -34,7 +34,7 @@ import {
 const t = suite('offers')
 const signer = host.signer.statement
 
-function kept(offer: ClusterOffer): KeptOffer {
+function kept(offer: ClusterOffer): StoredOffer {
   return { offer, note: '', receivedEpochMs: nowMs, expiresEpochMs: nowMs + 1 }
 }
 
@@ -204,7 +204,7 @@ t('[PRICE-6] what a site asks is by its list, and at older sites by the plain pr
   }
   const offer = goodOffer({ prices, factor_permille: 1_750 })
   const asks = (task: Partial<PricedTask>, of = offer): readonly [string, bigint, number] => {
-    const price = askedPrice(of, { ...smallTask, ...task }, nowMs)
+    const price = currentPriceOf(of, { ...smallTask, ...task }, nowMs)
     return [price.row.name, price.rates.core_hour, price.factorPermille]
   }
   assert.equal(asks({}), ['default', 3_000_000n, 1_750])
@@ -216,13 +216,13 @@ t('[PRICE-6] what a site asks is by its list, and at older sites by the plain pr
     3_600_000n,
     1_200,
   ])
-  assert.equal(askedAttributes(offer, { ...smallTask, home: home.site, gpus: 1 }, nowMs), {
+  assert.equal(priceAttributes(offer, { ...smallTask, home: home.site, gpus: 1 }, nowMs), {
     price_task: 0,
     price_core_hour: 1_750_000,
     price_gib_hour: 0,
     price_gpu_hour: 35_000_000,
   })
-  const own = askedAttributes(offer, { ...smallTask, home: offer.site }, nowMs)
+  const own = priceAttributes(offer, { ...smallTask, home: offer.site }, nowMs)
   assert.equal(own['price_core_hour'], 0, 'nobody pays at home')
 })
 

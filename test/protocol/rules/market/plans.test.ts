@@ -3,11 +3,11 @@
 import { microcredits } from '../../../../protocol/base/units.ts'
 import {
   bestPlan,
-  isBeaten,
+  isDominated,
   plansFor,
-  roomInPlan,
+  capacityInPlan,
   tasksAtMost,
-  unbeaten,
+  undominated,
   type Plan,
   type PlanBid,
   type PlanConstraint,
@@ -99,12 +99,12 @@ t('[QUOTE-3] a plan goes when another is no worse in anything', () => {
     cost: microcredits(BigInt(cost)),
     rank: 0n,
   })
-  assert.ok(isBeaten(plan(5, 9, 'a'), plan(5, 8, 'b')))
-  assert.ok(isBeaten(plan(5, 9, 'a', 'b'), plan(5, 9, 'b')))
-  assert.ok(!isBeaten(plan(5, 9, 'a'), plan(5, 9, 'b')), 'equal')
-  assert.ok(!isBeaten(plan(5, 9, 'a'), plan(4, 10, 'b')), 'cheaper and later')
+  assert.ok(isDominated(plan(5, 9, 'a'), plan(5, 8, 'b')))
+  assert.ok(isDominated(plan(5, 9, 'a', 'b'), plan(5, 9, 'b')))
+  assert.ok(!isDominated(plan(5, 9, 'a'), plan(5, 9, 'b')), 'equal')
+  assert.ok(!isDominated(plan(5, 9, 'a'), plan(4, 10, 'b')), 'cheaper and later')
   const plans = [plan(1, 9, 'a'), plan(1, 9, 'b'), plan(2, 9, 'c'), plan(2, 3, 'd')]
-  assert.equal(unbeaten(plans), [plans[0]!, plans[3]!], 'of equal ones the first')
+  assert.equal(undominated(plans), [plans[0]!, plans[3]!], 'of equal ones the first')
 })
 
 t('the policy takes one of them, and the rank of the job itself comes first', () => {
@@ -140,10 +140,10 @@ t('[QUOTE-6] in whatever order sites take tasks, all get placed and cost no more
       const given = (): number => sites.reduce((sum, one) => sum + one.given, 0)
       for (const turn of turns) {
         const one = sites[turn % sites.length]!
-        if (roomInPlan(sites, one) > 0) one.given++
-        assert.ok(given() === all || sites.some((other) => roomInPlan(sites, other) > 0))
+        if (capacityInPlan(sites, one) > 0) one.given++
+        assert.ok(given() === all || sites.some((other) => capacityInPlan(sites, other) > 0))
       }
-      for (const one of sites) one.given += roomInPlan(sites, one)
+      for (const one of sites) one.given += capacityInPlan(sites, one)
       assert.equal(given(), all)
       assert.ok(costOf('given') <= costOf('planned'))
     }),
@@ -256,7 +256,7 @@ t('[QUOTE-2] [QUOTE-3] the plans are those of a search through all splits', () =
     fc.property(fc.array(site, { minLength: 1, maxLength: 4 }), wish, (sites, said) => {
       const { deadlineSeconds, ...rest } = said
       const asked = wishOf({ ...rest, ...(deadlineSeconds !== undefined && { deadlineSeconds }) })
-      const plans = unbeaten(
+      const plans = undominated(
         plansFor(
           sites.map((one, at) => bidOf('abcd'[at]!, one)),
           asked,

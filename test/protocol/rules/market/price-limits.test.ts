@@ -1,7 +1,7 @@
 // What a bid asks, against the most that its owner lets it ask.
 
 import { microcredits } from '../../../../protocol/base/units.ts'
-import { askedBy, tooExpensive } from '../../../../protocol/rules/market/price-limits.ts'
+import { bidPricesOf, tooExpensive } from '../../../../protocol/rules/market/price-limits.ts'
 import { ratesFor, type PriceRow } from '../../../../protocol/rules/market/prices.ts'
 import { assert, suite } from '../../../harness.ts'
 
@@ -22,25 +22,25 @@ const [plain, withGpu] = [
 ]
 
 t('[AWARD-7] rate times factor counts, and the graphics processors apart from the cores', () => {
-  assert.equal(askedBy(ratesFor(row, plain), 1_500, row, plain), {
+  assert.equal(bidPricesOf(ratesFor(row, plain), 1_500, row, plain), {
     task: cr(0.15),
     core_hour: cr(4.5),
     gib_hour: 0n,
     gpu_hour: 0n,
   })
   assert.equal(ratesFor(row, withGpu).core_hour, cr(8))
-  assert.equal(askedBy(ratesFor(row, withGpu), 1_000, row, withGpu), {
+  assert.equal(bidPricesOf(ratesFor(row, withGpu), 1_000, row, withGpu), {
     task: cr(0.1),
     core_hour: cr(3),
     gib_hour: 0n,
     gpu_hour: cr(20),
   })
   // Of a site without a list nobody knows which part is whose.
-  assert.equal(askedBy(ratesFor(row, withGpu), 1_000, undefined, withGpu).core_hour, cr(8))
+  assert.equal(bidPricesOf(ratesFor(row, withGpu), 1_000, undefined, withGpu).core_hour, cr(8))
 })
 
 t('[AWARD-7] the first price above its ceiling is named; one at it is not above', () => {
-  const asked = askedBy(ratesFor(row, withGpu), 1_000, row, withGpu)
+  const asked = bidPricesOf(ratesFor(row, withGpu), 1_000, row, withGpu)
   assert.equal(tooExpensive({}, asked), undefined)
   assert.equal(tooExpensive({ core_hour: cr(3), gpu_hour: cr(20), task: cr(1) }, asked), undefined)
   assert.equal(

@@ -7,34 +7,34 @@ import type { JobDetail, TaskRow } from '../../../../http/api/jobs.ts'
 import { Ago, Refusal, StateMark, Typed } from '../../shared/components.tsx'
 import { grouped } from '../../shared/format.ts'
 import type { Shown } from '../../shared/html.ts'
-import { useAnswer } from '../../shared/live.ts'
-import { choiceOf, choose } from '../../shared/preferences.ts'
-import { linkTo, replacePlace, withQuery, type Place } from '../../shared/route.ts'
+import { useResponse } from '../../shared/live.ts'
+import { preferenceOf, setPreference } from '../../shared/preferences.ts'
+import { linkTo, replaceRoute, withQuery, type PageRoute } from '../../shared/route.ts'
 import { download } from '../../shared/session.ts'
 import { logTask } from '../commands.ts'
 import { stepsFrom } from '../failed-steps.ts'
-import { taskWords } from '../task-text.ts'
+import { describeTask } from '../task-text.ts'
 import { LogBox } from './log-box.tsx'
 import { finderOf, foundMax, type Found } from './log-find.ts'
 import { useLog, type LogReader } from './log-reader.ts'
-import { endOf, keptBytesMax, startOf } from './log-text.ts'
+import { endOf, bufferBytesMax, startOf } from './log-text.ts'
 
 const streams = ['stdout', 'stderr'] as const
 
-export function Log({ job, query }: { job: JobDetail; query: Place['query'] }): Shown {
+export function Log({ job, query }: { job: JobDetail; query: PageRoute['query'] }): Shown {
   const task = logTask(job, query.get('task'))
   const requested = query.get('stream') ?? ''
   const stream = ['stderr', 'both'].includes(requested) ? requested : 'stdout'
   const shown = stream === 'both' ? streams : [stream]
   const logs = [useLog(job.job, task, shown[0]!), useLog(job.job, task, shown[1] ?? '')] as const
-  const [isWrapped, setWrapped] = useState(choiceOf('log lines') !== 'long')
+  const [isWrapped, setWrapped] = useState(preferenceOf('log lines') !== 'long')
   const term = query.get('find') ?? ''
   const find = useFind(term, logs)
   const link = (change: object): string =>
     linkTo(`jobs/${job.job}/log`, { task, stream, find: term, ...change })
   const wrap = (event: Event): void => {
     const { checked } = event.target as HTMLInputElement
-    choose('log lines', checked ? '' : 'long')
+    setPreference('log lines', checked ? '' : 'long')
     setWrapped(checked)
   }
   const save = (one: string): void => {
@@ -52,7 +52,7 @@ export function Log({ job, query }: { job: JobDetail; query: Place['query'] }): 
               min="0"
               value={task}
               onChange={(event: Event) =>
-                replacePlace(link({ task: (event.target as HTMLInputElement).value }))
+                replaceRoute(link({ task: (event.target as HTMLInputElement).value }))
               }
             />
           </label>
@@ -78,7 +78,7 @@ export function Log({ job, query }: { job: JobDetail; query: Place['query'] }): 
           key={job.job}
           find={find}
           term={term}
-          change={(text: string) => replacePlace(link({ find: text }))}
+          change={(text: string) => replaceRoute(link({ find: text }))}
         />
         <label>
           <input type="checkbox" checked={isWrapped} onChange={wrap} /> wrap
@@ -138,12 +138,12 @@ function FailedSteps({
 
 /** Shows the state of the task whose output is displayed. */
 function TaskNow({ job, task }: { job: JobDetail; task: string }): Shown {
-  const { value, error } = useAnswer<JobDetail>(`v1/jobs/${job.job}?tasks=${task}`)
+  const { value, error } = useResponse<JobDetail>(`v1/jobs/${job.job}?tasks=${task}`)
   if (error || !value) return <span />
   const [row] = value.taskRows
   if (!row) return <StateMark state="waiting" />
   const { state, site, startedEpochMs: at, endedEpochMs: until }: TaskRow = row
-  const words = taskWords(row, job.memoryMib)
+  const words = describeTask(row, job.memoryMib)
   return (
     <span>
       <StateMark state={state} />
@@ -214,7 +214,7 @@ function useFind(term: string, logs: readonly LogReader[]): Find {
   useEffect(() => {
     if (term === '') return
     for (const { text, older } of logs) {
-      if (startOf(text) > 0 && endOf(text) - startOf(text) < keptBytesMax * 0.9) older()
+      if (startOf(text) > 0 && endOf(text) - startOf(text) < bufferBytesMax * 0.9) older()
     }
   }, [term, logs[0]?.text, logs[1]?.text])
   const found = matches[at]

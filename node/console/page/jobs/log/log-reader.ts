@@ -4,11 +4,11 @@
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { LogPart } from '../../../../http/api/console.ts'
 import { withQuery } from '../../shared/route.ts'
-import { ask, Refused } from '../../shared/session.ts'
-import { whileSeen } from '../../shared/while-visible.ts'
+import { apiRequest, Refused } from '../../shared/session.ts'
+import { whileVisible } from '../../shared/while-visible.ts'
 import {
   endOf,
-  keptBytesMax,
+  bufferBytesMax,
   noText,
   startOf,
   withNewer,
@@ -62,7 +62,7 @@ export function useLog(job: string, task: string, stream: string): LogReader {
     const path = `v1/view/jobs/${job}/log`
     reader.current = openReader(
       (from, wait, signal) =>
-        ask<LogPart>(withQuery(path, { task, stream, from, wait }), { signal }),
+        apiRequest<LogPart>(withQuery(path, { task, stream, from, wait }), { signal }),
       (now) => setWritten({ ...now, key }),
       stop.signal,
     )
@@ -102,7 +102,7 @@ function openReader(
     known = from + bytes.length
     const { text } = now
     const isNext = text.blocks.length === 0 || endOf(text) === from
-    const hasCapacity = !isHeld || known - startOf(text) <= keptBytesMax
+    const hasCapacity = !isHeld || known - startOf(text) <= bufferBytesMax
     set({
       isThere: true,
       isOver: end,
@@ -114,7 +114,7 @@ function openReader(
   }
   const follow = async (signal: AbortSignal): Promise<void> => {
     while (!signal.aborted && !now.isOver) {
-      const part = await whileSeen(
+      const part = await whileVisible(
         document,
         (seen) => requestPart(known, waitSeconds, seen),
         signal,

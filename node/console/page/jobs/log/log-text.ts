@@ -20,7 +20,7 @@ export interface LogText {
   readonly open: Uint8Array
 }
 
-export const keptBytesMax = 5_000_000
+export const bufferBytesMax = 5_000_000
 const blockBytes = 32 * 1024
 const newLine = 10
 
@@ -41,7 +41,7 @@ export function withNewer(log: LogText, from: number, bytes: Uint8Array): LogTex
     : [from - log.open.length, joined(log.open, bytes)]
   const blocks = [...closed, ...blocksOf(begin, all)]
   const last = blocks.at(-1)!
-  const first = blocks.findIndex((block) => last.to - block.from <= keptBytesMax)
+  const first = blocks.findIndex((block) => last.to - block.from <= bufferBytesMax)
   return { blocks: blocks.slice(first), open: all.subarray(last.from - begin) }
 }
 
@@ -49,7 +49,7 @@ export function withNewer(log: LogText, from: number, bytes: Uint8Array): LogTex
 export function withOlder(log: LogText, from: number, bytes: Uint8Array): LogText {
   const [begin, whole] = wholeLines(from, bytes)
   const blocks = [...blocksOf(begin, whole), ...log.blocks]
-  const kept = blocks.filter((block) => block.to - begin <= keptBytesMax)
+  const kept = blocks.filter((block) => block.to - begin <= bufferBytesMax)
   return kept.length === blocks.length ? { blocks, open: log.open } : { ...noText, blocks: kept }
 }
 

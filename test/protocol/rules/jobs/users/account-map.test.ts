@@ -3,7 +3,7 @@
 import type { SiteName } from '../../../../../protocol/base/ids.ts'
 import {
   accountFor,
-  mayGo,
+  mayExport,
   parseExportRule,
   parseMapRule,
   type AccountRules,
@@ -75,13 +75,13 @@ t('[ACCOUNT-3] an account of the pool has one owner at a time', () => {
 t('[ACCOUNT-2] the home says who may go where', () => {
   const map = rules([], { exported: ['ada * = b.example', 'eve * = none', '* physics = *'] })
   const who = (user: string, project = ''): { user: string; project: string } => ({ user, project })
-  assert.ok(mayGo(map, who('ada'), b))
-  assert.ok(!mayGo(map, who('ada'), a))
-  assert.ok(!mayGo(map, who('eve', 'physics'), b))
-  assert.ok(!mayGo(map, who('eve', 'PHYSICS'), b), 'nobody gets round it by capitals')
-  assert.ok(mayGo(map, who('bob', 'physics'), a))
-  assert.ok(!mayGo(map, who('bob'), a))
-  assert.ok(mayGo(undefined, who('bob'), a))
+  assert.ok(mayExport(map, who('ada'), b))
+  assert.ok(!mayExport(map, who('ada'), a))
+  assert.ok(!mayExport(map, who('eve', 'physics'), b))
+  assert.ok(!mayExport(map, who('eve', 'PHYSICS'), b), 'nobody gets round it by capitals')
+  assert.ok(mayExport(map, who('bob', 'physics'), a))
+  assert.ok(!mayExport(map, who('bob'), a))
+  assert.ok(mayExport(undefined, who('bob'), a))
 })
 
 t('what is no rule is refused with what was expected', () => {
