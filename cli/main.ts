@@ -82,7 +82,7 @@ async function runLoaded(
       args: withReleasedSubcommand(parsed, command),
       json: parsed.flag('json'),
       directory,
-      style: styleFor(terminal.out.colours),
+      style: styleFor(terminal.out.colors),
       suggest: (verb, ...words) => suggestion(verb, words, chosen),
       client: () =>
         (opened ??= openClient(
@@ -215,7 +215,7 @@ async function report(
     await terminal.err.write(`${JSON.stringify({ error: { code, message } })}\n`)
   } else {
     const text = fitted(`gridnode: ${shown}`, terminal.err.columns()).slice('gridnode:'.length)
-    await terminal.err.write(`${styleFor(terminal.err.colours).red('gridnode:')}${text}\n`)
+    await terminal.err.write(`${styleFor(terminal.err.colors).red('gridnode:')}${text}\n`)
   }
   if (known) return error.exitCode
   // The stack trace of an unexpected error is useful in a bug report.

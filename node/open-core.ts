@@ -117,7 +117,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
   const log = openPeerLog(liveLog)
   const serving = openServing({ loop, store: chunks, workspace, log, onServed })
   const tasks = opened.add(openTaskAccess({ loop, workspace, driver }), (one) => one.stop())
-  serving.register({ matches: tasks.isAsked, handle: tasks.answer })
+  serving.register({ matches: tasks.handles, handle: tasks.answer })
   // These services need the network. Until they have registered, peers get an empty response.
   for (const matches of [isJobRequest, isProjectRequest]) {
     serving.register({ matches, handle: async () => '' })
@@ -156,17 +156,17 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
     clearing: lanes(cleanupLanes),
     connectMembers: () => network.setMembers(membersOf(parts)),
     raiseMark: () => raiseMark(parts, loop),
-    lookSoon: () => pollRequested.notify(),
-    giveNotices: () => noticesQueued.notify(),
+    pollSoon: () => pollRequested.notify(),
+    sendNotifications: () => noticesQueued.notify(),
   }
   effects.add((effect) => perform(performers, effect))
   loop.push({ kind: 'started', addresses: [...network.addresses()].slice(0, addressesMax) })
   const watch = opened.add(openWatch(parts, driver, loop), (one) => one.stop())
-  pollRequested.add(() => watch.look())
+  pollRequested.add(() => watch.poll())
   current.reloaded.add(() => {
     bidder.use(current.config.market.bidder)
-    driver.lookAt?.(queuesIn(current.config.prices))
-    watch.look()
+    driver.trackQueues?.(queuesIn(current.config.prices))
+    watch.poll()
   })
   return {
     loop,
@@ -203,7 +203,7 @@ async function startDriver(
   })
   const error = driver.isolation?.sandboxFault
   if (error !== undefined) logger.warn('tasks run without a sandbox', { error })
-  driver.lookAt?.(queuesIn(config.prices))
+  driver.trackQueues?.(queuesIn(config.prices))
   const why = checkConfigUsable(config, driver)
   if (why !== undefined) throw new Problem('config', why)
   return driver

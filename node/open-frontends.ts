@@ -71,7 +71,7 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
     people: users,
     operators: () => current.config.operators,
   })
-  serving.register({ matches: isJobRequest, handle: requests.answer })
+  serving.register({ matches: isJobRequest, handle: requests.respond })
   const health = openSiteHealth({
     directory,
     self,
@@ -95,15 +95,15 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
       files: openUsageFiles(directory),
       logger,
       config: () => current.config.notify,
-      health: () => health.look(),
+      health: () => health.check(),
       lastLines: (job) => lastLines(loop.tables, chunks, job),
     }),
     (one) => one.stop(),
   )
-  core.noticesQueued.add(() => notices.look())
+  core.noticesQueued.add(() => notices.wake())
   current.reloaded.add(() => {
-    notices.look()
-    upkeep.look()
+    notices.wake()
+    upkeep.run()
   })
   const counters = (): Readonly<Record<string, number>> => ({
     ...Object.fromEntries((loop.tables.get('counters') ?? new Map()) as Map<string, number>),
@@ -130,7 +130,7 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
       loop,
       logger,
       refusal: (next) => checkConfigUsable(next, driver),
-      taken: (...reloaded) => current.update(...reloaded),
+      apply: (...reloaded) => current.update(...reloaded),
     },
     parts.configText,
   )

@@ -62,7 +62,7 @@ function validateGossip(
 }
 
 async function admit(watchers: Watchers, loop: Loop, encoded: string): Promise<string> {
-  const response = await watchers.ask((request) =>
+  const response = await watchers.request((request) =>
     loop.push({ kind: 'joinRequested', request, encoded }),
   )
   if (response.kind === 'joined') return response.encoded

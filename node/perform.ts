@@ -47,11 +47,11 @@ export interface PerformParts {
   readonly payers: PayerReplays
   readonly bidder: Bidder
   connectMembers(): void
-  giveNotices(): void
+  sendNotifications(): void
   /** Raises the high-water mark to the latest head, before anything else is sent. */
   raiseMark(): void
   /** Requests a poll, because the scheduler's state has changed. */
-  lookSoon(): void
+  pollSoon(): void
 }
 
 export function perform(parts: PerformParts, effect: Effect): void {
@@ -169,21 +169,21 @@ export function perform(parts: PerformParts, effect: Effect): void {
       const { tranche } = effect
       return scheduling.run(`submit ${tranche}`, async (signal) => {
         await submitTranche(host, tranche, signal)
-        parts.lookSoon()
+        parts.pollSoon()
       })
     }
     case 'cancelTranche': {
       const { tranche, tasks } = effect
       return scheduling.run(`cancel ${tasks ? 'some of ' : ''}${tranche}`, async (signal) => {
         await cancelTranche(host, { tranche, tasks }, signal)
-        parts.lookSoon()
+        parts.pollSoon()
       })
     }
     case 'controlTranche': {
       const { tranche, n } = effect
       return scheduling.run(`control ${tranche} ${n}`, async (signal) => {
         await controlTranche(host, tranche, n, signal)
-        parts.lookSoon()
+        parts.pollSoon()
       })
     }
     case 'collectTask': {
@@ -217,9 +217,9 @@ export function perform(parts: PerformParts, effect: Effect): void {
       return clearing.run(`inputs ${job}`, () => releaseInputs(home, job))
     }
     case 'giveNotices':
-      return parts.giveNotices()
+      return parts.sendNotifications()
     case 'answer':
-      return parts.watchers.answered(effect.request, effect.answer)
+      return parts.watchers.respond(effect.request, effect.answer)
     case 'jobChanged':
       return parts.watchers.changed(effect.job)
     default:

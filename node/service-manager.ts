@@ -12,9 +12,9 @@ export interface ServiceManager {
   /**
    * Sends a notification. Returns any error instead of throwing, so that the daemon keeps running.
    */
-  tell(...lines: readonly string[]): Promise<string | undefined>
+  notify(...lines: readonly string[]): Promise<string | undefined>
   /** Starts sending status updates, and keepalives within the watchdog interval. */
-  watch(health: Pick<SiteHealth, 'isAlive' | 'look'>): void
+  watch(health: Pick<SiteHealth, 'isAlive' | 'check'>): void
   stop(): void
 }
 
@@ -46,7 +46,7 @@ export function openServiceManager(env: NodeJS.ProcessEnv): ServiceManager {
       timer?.stop()
       timer = undefined
     },
-    async tell(...lines) {
+    async notify(...lines) {
       if (!socket) return undefined
       try {
         const { code, stderr } = await run(['systemd-notify', ...lines], {
@@ -59,15 +59,15 @@ export function openServiceManager(env: NodeJS.ProcessEnv): ServiceManager {
       }
     },
   }
-  const report = async (health: Pick<SiteHealth, 'isAlive' | 'look'>): Promise<void> => {
-    const status = statusOf(await health.look())
+  const report = async (health: Pick<SiteHealth, 'isAlive' | 'check'>): Promise<void> => {
+    const status = statusOf(await health.check())
     const lines = [
       // Before systemd 246 a message is lost if `systemd-notify` exits before it is read.
       ...(timer ? ['READY=1'] : []),
       ...(watchdog !== undefined && health.isAlive() ? ['WATCHDOG=1'] : []),
       ...(status === lastStatus ? [] : [`STATUS=${status}`]),
     ]
-    if (lines.length > 0 && (await manager.tell(...lines)) === undefined) lastStatus = status
+    if (lines.length > 0 && (await manager.notify(...lines)) === undefined) lastStatus = status
   }
   return manager
 }

@@ -73,7 +73,7 @@ export function openServing(parts: ServingParts): Serving {
   return {
     register: (handler) => void handlers.push(handler),
     async *fetch(from, header, signal) {
-      if (parts.log.isAsked(header)) {
+      if (parts.log.handles(header)) {
         yield* parts.log.serve(from, header)
         return
       }

@@ -10,9 +10,9 @@ import { numberCell, printedPage, tableHead } from './printed-page.ts'
 
 /** Identifies the ledger from which the amounts were computed, and its length at that time. */
 export interface Provenance {
-  readonly book: string
+  readonly ledger: string
   readonly entries: number
-  readonly madeEpochMs: number
+  readonly generatedEpochMs: number
 }
 
 export function invoiceHtml(
@@ -45,9 +45,9 @@ export function invoiceHtml(
     element(
       'p',
       { class: 'small' },
-      `Generated ${instant(provenance.madeEpochMs)} from the first ` +
+      `Generated ${instant(provenance.generatedEpochMs)} from the first ` +
         `${plural(provenance.entries, 'entry', 'entries')} of the ledger of ${us} ` +
-        `(${provenance.book}). Each line shows the ledger entry of the signed statement that ` +
+        `(${provenance.ledger}). Each line shows the ledger entry of the signed statement that ` +
         'accepted the amount, and the hash of the usage statement. Both can be checked against ' +
         'an export of either ledger with gridnode verify and gridnode invoice.',
     ),

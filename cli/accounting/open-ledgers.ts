@@ -37,15 +37,15 @@ export interface LedgerSource {
 
 export interface LedgerSources {
   /** One ledger per site, sorted by site name. */
-  readonly books: readonly LedgerSource[]
+  readonly ledgers: readonly LedgerSource[]
   readonly origin: 'exports' | 'node'
 }
 
 /** Opens the exports in the given directories or, if there are none, the local daemon's ledger. */
 export async function openLedgers(context: Context, directories: readonly string[]): Promise<LedgerSources> {
   return directories.length > 0
-    ? { books: await exportedLedgers(context, directories), origin: 'exports' }
-    : { books: [await liveLedger(context)], origin: 'node' }
+    ? { ledgers: await exportedLedgers(context, directories), origin: 'exports' }
+    : { ledgers: [await liveLedger(context)], origin: 'node' }
 }
 
 /** Runs `work`. Ctrl-C aborts it and throws a failure with exit code 130. */
@@ -193,7 +193,7 @@ function logged(index: number, note: string): LoggedStatement {
 
 /** Selects the ledger to report from: that of the site given by --as, or the only candidate. */
 export function selectLedger(
-  { books: ledgers, origin }: LedgerSources,
+  { ledgers, origin }: LedgerSources,
   { as, other }: { readonly as: string | undefined; readonly other: SiteName | undefined },
 ): LedgerSource {
   const names = ledgers.map(({ site }) => site).join(', ')

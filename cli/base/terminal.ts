@@ -9,7 +9,7 @@ export interface Sink {
   readonly tty: boolean
   /** Infinity if the output is not a terminal, so that piped text is never truncated. */
   readonly columns: () => number
-  readonly colours: boolean
+  readonly colors: boolean
 }
 
 /** Standard input, from a terminal or a pipe. */
@@ -54,7 +54,7 @@ function sinkOf(stream: NodeJS.WriteStream): Sink {
     },
     tty,
     columns: () => (tty ? Math.max(40, stream.columns) : Infinity),
-    colours: tty && !process.env['NO_COLOR'] && process.env['TERM'] !== 'dumb',
+    colors: tty && !process.env['NO_COLOR'] && process.env['TERM'] !== 'dumb',
   }
 }
 

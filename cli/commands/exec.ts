@@ -52,8 +52,8 @@ async function runExec(context: Context): Promise<number> {
   }
   const home = await homeOf(context, jobArg)
   const number = selectTask(home, context.args.value('task'))
-  const isFed = context.args.flag('input')
-  return exchangeStreams(context, home, { task: number, command: rest, terminal: 0, isFed })
+  const forwardsInput = context.args.flag('input')
+  return exchangeStreams(context, home, { task: number, command: rest, terminal: 0, forwardsInput })
 }
 
 async function runShell(context: Context): Promise<number> {
@@ -69,7 +69,7 @@ async function runShell(context: Context): Promise<number> {
       task: number,
       command: ['/bin/sh', '-i'],
       terminal: 1,
-      isFed: true,
+      forwardsInput: true,
     })
   } finally {
     terminal.keyboard?.raw(false)
@@ -80,7 +80,7 @@ interface SessionOptions {
   readonly task: number
   readonly command: readonly string[]
   readonly terminal: 0 | 1
-  readonly isFed: boolean
+  readonly forwardsInput: boolean
 }
 
 interface ExecResponse {
@@ -106,7 +106,7 @@ async function exchangeStreams(
 ): Promise<number> {
   const { terminal } = context
   const session = freshNonce()
-  const keyboard = options.isFed ? terminal.keyboard : undefined
+  const keyboard = options.forwardsInput ? terminal.keyboard : undefined
   let typed = Buffer.alloc(0)
   let isEnd = keyboard === undefined
   const undo = keyboard?.onBytes(

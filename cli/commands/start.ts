@@ -67,7 +67,7 @@ async function runSite({ directory, json, terminal }: Context): Promise<number> 
     const { openServiceManager } = await import('../../node/service-manager.ts')
     const manager = openServiceManager(process.env)
     const notify = async (...lines: readonly string[]): Promise<void> => {
-      const problem = await manager.tell(...lines)
+      const problem = await manager.notify(...lines)
       if (problem !== undefined) await terminal.err.write(`cannot notify systemd: ${problem}\n`)
     }
     const { start: startNode } = await import('../../node/start.ts')

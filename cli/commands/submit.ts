@@ -323,13 +323,13 @@ async function runSubmit(context: Context): Promise<number> {
   const publicKeyHex = toHex(user.signer.key.publicKey)
   const draft = describe({ name: user.name, publicKeyHex }, freshNonce())
   const { document, notes } = await preflight(context, draft, merged)
-  const request = { document, wishes: constraints ?? {}, times: quotedTimes(merged) }
+  const request = { document, constraints: constraints ?? {}, times: quotedTimes(merged) }
   const choice = await choiceOf(context, request)
   const sentBytes = await uploadSnapshot(snapshot, context.client(), line)
   const { note, sid } = signJob(document, user.signer)
   const signed = choice ? { ...constraints, ...choice.change } : constraints
   const isSilent = json || args.flag('quiet')
-  const response = await postJob(context, { note, sid, user, wishes: signed, isSilent })
+  const response = await postJob(context, { note, sid, user, constraints: signed, isSilent })
   // The summary shows the budget, a chosen plan replaces it, and postJob has its own note.
   const redundant = [
     ...(isSilent ? [] : ['budget_raised', 'no_notifications']),

@@ -46,7 +46,7 @@ export function createDemoUser(options: {
     const stderr: string[] = []
     const sink = (captured: string[]): Terminal['out'] => ({
       tty: echo && screen.sink.tty,
-      colours: echo && screen.sink.colours,
+      colors: echo && screen.sink.colors,
       columns: screen.sink.columns,
       async write(data) {
         // An interrupted command explains how to reattach to its job, but the job ends with the

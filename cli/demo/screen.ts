@@ -32,7 +32,7 @@ export interface Screen extends Printer {
 const width = 80
 
 export function openScreen({ out }: Terminal, verbose: boolean): Screen {
-  const style = styleFor(out.colours)
+  const style = styleFor(out.colors)
   let number = 0
   let current = 'startup'
   const printer = (enabled: boolean): Printer => {
@@ -56,7 +56,7 @@ export function openScreen({ out }: Terminal, verbose: boolean): Screen {
     sink: {
       write: (data) => out.write(data),
       tty: out.tty,
-      colours: out.colours,
+      colors: out.colors,
       columns: () => Math.min(width, out.columns()),
     },
     currentSection: () => current,

@@ -123,7 +123,7 @@ interface PlacedFile extends ResultFile {
   /** Relative to the directory. */
   readonly target: string
   /** Whether the file is appended to an earlier file with the same target. */
-  readonly behind: boolean
+  readonly isAppended: boolean
 }
 
 interface Placing {
@@ -142,7 +142,7 @@ function placed(files: readonly ResultFile[], { detail, sites, directory }: Plac
   const isDirectory = (path: string): boolean =>
     statSync(join(directory, path), { throwIfNoEntry: false })?.isDirectory() === true
   return files.toSorted(outFirst).flatMap((file): PlacedFile[] => {
-    const plain = { ...file, target: file.path, behind: false }
+    const plain = { ...file, target: file.path, isAppended: false }
     const match = /^(?:([0-9]+)\/)?std(out|err)$/.exec(file.path)
     if (!match || !detail.streams) return [plain]
     const key = match[1] ?? ''
@@ -156,7 +156,7 @@ function placed(files: readonly ResultFile[], { detail, sites, directory }: Plac
     const other = taken.get(target)
     if (pathErrorOf(target) || (other !== undefined && other !== key)) return [plain]
     taken.set(target, key)
-    return [{ ...file, target, behind: other === key }]
+    return [{ ...file, target, isAppended: other === key }]
   })
 }
 
@@ -216,7 +216,7 @@ async function fetchFile(
       throw truncatedError(file, size)
     }
     await mkdir(dirname(target), { recursive: true })
-    if (file.behind) await writeFile(target, createReadStream(part), { flag: 'a' })
+    if (file.isAppended) await writeFile(target, createReadStream(part), { flag: 'a' })
     else await rename(part, target)
   } finally {
     await rm(part, { force: true })

@@ -37,11 +37,11 @@ export async function watchJob(context: Context, watch: Watch): Promise<number> 
   const display: Display = {
     watch,
     line,
-    said: new Map(),
+    printed: new Map(),
     startedEpochMs: terminal.nowEpochMs(),
     status: undefined,
-    saidState: '',
-    saidStateEpochMs: 0,
+    printedState: '',
+    printedStateEpochMs: 0,
   }
   const stopped = new AbortController()
   if (json && watch.announce) {
@@ -75,12 +75,12 @@ interface Display {
   readonly watch: Watch
   readonly line: LiveLine
   /** The last text printed for each subject, to suppress duplicates. */
-  readonly said: Map<string, string>
+  readonly printed: Map<string, string>
   readonly startedEpochMs: number
   /** The status line without the elapsed time; undefined until the first state is received. */
   status: string | undefined
-  saidState: string
-  saidStateEpochMs: number
+  printedState: string
+  printedStateEpochMs: number
 }
 
 /** Updates the elapsed time in the status line between events. */
@@ -150,7 +150,7 @@ async function showEvent(context: Context, event: JobEvent, display: Display): P
   const print = (subject: string, text: string): void => printOnce(terminal, display, subject, text)
   // An array has thousands of awards and transfers, so only the first per site is printed.
   const printFirst = (subject: string, text: string): void => {
-    if (!display.said.has(subject)) print(subject, text)
+    if (!display.printed.has(subject)) print(subject, text)
   }
   switch (event.kind) {
     case 'state': {
@@ -184,8 +184,8 @@ async function showEvent(context: Context, event: JobEvent, display: Display): P
 }
 
 function printOnce(terminal: Terminal, display: Display, subject: string, text: string): void {
-  if (display.said.get(subject) === text) return
-  display.said.set(subject, text)
+  if (display.printed.get(subject) === text) return
+  display.printed.set(subject, text)
   const now = terminal.nowEpochMs()
   const time = formatDuration(elapsedSeconds(terminal, display)).padStart(6)
   const lines = wrap(printable(inLocalTime(text, now)), terminal.err.columns() - 9)
@@ -199,12 +199,12 @@ function printOnce(terminal: Terminal, display: Display, subject: string, text: 
 function printState(terminal: Terminal, display: Display, summary: JobSummary): void {
   const { state, note, tasks } = summary
   const now = terminal.nowEpochMs()
-  if (state === display.saidState) {
+  if (state === display.printedState) {
     const live = terminal.err.tty && state === 'active'
-    if (live || now - display.saidStateEpochMs < progressIntervalMs) return
+    if (live || now - display.printedStateEpochMs < progressIntervalMs) return
   }
-  display.saidState = state
-  display.saidStateEpochMs = now
+  display.printedState = state
+  display.printedStateEpochMs = now
   printOnce(terminal, display, 'state', `${state}, ${tasks.done}/${tasks.total} done: ${note}`)
 }
 

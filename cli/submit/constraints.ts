@@ -47,7 +47,7 @@ interface Posted {
   readonly note: string
   readonly sid: Sid
   readonly user: User
-  readonly wishes: JobChange | undefined
+  readonly constraints: JobChange | undefined
   /** Suppresses the note about options that this site ignores. Warnings are always printed. */
   readonly isSilent?: boolean
 }
@@ -67,7 +67,7 @@ export async function postJob(context: Context, posted: Posted): Promise<SubmitR
 
 async function post(
   context: Context,
-  { note, sid, user, wishes: constraints, isSilent = false }: Posted,
+  { note, sid, user, constraints, isSilent = false }: Posted,
 ): Promise<SubmitResponse> {
   const client = context.client()
   if (!constraints) return client.post<SubmitResponse>('/v1/jobs', note)

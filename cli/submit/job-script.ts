@@ -89,7 +89,7 @@ export async function readWork(context: Context): Promise<Work> {
   const directives = await withNodeSize(context, (node) =>
     readDirectives(script, {
       dialect: dialectNamed(args.value('dialect')),
-      said: commandLineOptions(args),
+      overrides: commandLineOptions(args),
       node,
     }),
   )

@@ -50,11 +50,11 @@ export function quotedTimes(options: JobOptions): string {
 
 export function requestQuote(
   context: Context,
-  { document, wishes, times }: QuotedJob,
+  { document, constraints, times }: QuotedJob,
 ): Promise<QuoteResponse> {
   return context.client().post<QuoteResponse>('/v1/quotes', {
     job: unshape(document),
-    wishes: unshape(wishes),
+    wishes: unshape(constraints),
     ...(times !== '' && { times }),
   })
 }
@@ -87,7 +87,7 @@ interface SelectedPlan extends Pick<QuoteResponse, 'madeEpochMs' | 'beginsEpochM
 }
 
 async function planNamed(context: Context, job: QuotedJob, number: string): Promise<SelectedPlan> {
-  const path = `/v1/quotes/${quoteKey(job.document, job.wishes, job.times)}` as const
+  const path = `/v1/quotes/${quoteKey(job.document, job.constraints, job.times)}` as const
   const cached = context.client().get<QuoteResponse>(path)
   const response = await cached.catch((error: unknown) => {
     if (!(error instanceof CommandFailure) || error.code !== 'not_found') throw error

@@ -15,7 +15,7 @@ const together: Readonly<Record<number, string>> = { 1: 'no single site', 2: 'no
 
 export interface QuotedJob {
   readonly document: JobDocument
-  readonly wishes: Constraints
+  readonly constraints: Constraints
   /** The time constraints as the user specified them. */
   readonly times: string
 }
@@ -154,7 +154,7 @@ export function reasonsText({
 
 /** Creates the error for a quote without plans, with a suggested fix. */
 export function noPlan(
-  { document, wishes: constraints }: QuotedJob,
+  { document, constraints }: QuotedJob,
   response: QuoteResponse,
 ): Error {
   const { sites, tasks, madeEpochMs } = response

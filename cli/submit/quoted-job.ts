@@ -61,5 +61,5 @@ export async function quotedJob(context: Context): Promise<QuotedJob> {
     context,
     notes.filter(({ code }) => code !== 'budget_raised'),
   )
-  return { document, wishes: constraints, times: quotedTimes(merged) }
+  return { document, constraints, times: quotedTimes(merged) }
 }

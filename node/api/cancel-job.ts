@@ -26,7 +26,7 @@ const requestAgeMsMax = 10 * 60_000
 export async function cancelJob(node: Services, job: Job, note: string): Reply<JobDetail> {
   const refusal = verifyOwnerRequest(node, job, note)
   if (refusal) return refusal
-  const response = await node.watchers.ask((request) =>
+  const response = await node.watchers.request((request) =>
     node.loop.push({ kind: 'cancelRequested', request, job: job.id }),
   )
   if (response.kind !== 'done') return refusalOf(response)

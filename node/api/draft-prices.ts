@@ -16,7 +16,7 @@ export async function draftPrices(
   const { notify: _, notify_to: __, ...rest } = draft.wishes
   const constraints = shaped(constraintsShape, rest)
   if (!document.ok || !constraints.ok) return undefined
-  const response = await watchers.ask((request) =>
+  const response = await watchers.request((request) =>
     loop.push({
       kind: 'estimateRequested',
       request,

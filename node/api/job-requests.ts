@@ -59,7 +59,7 @@ export interface RequestParts {
   readonly network: Pick<Network, 'request' | 'peersUp'>
   readonly serving: Pick<Serving, 'request'>
   readonly watchers: Watchers
-  readonly people: Pick<Users, 'answer' | 'nearlySpentFor' | 'whyNotInProject'>
+  readonly people: Pick<Users, 'handleRequest' | 'nearlySpentFor' | 'checkMembership'>
   /** Returns operator names by hexadecimal public key. Operators may control every job. */
   operators(): ReadonlyMap<string, string>
 }
@@ -68,9 +68,9 @@ type RequestResult = Reply<AskResponse>
 
 export interface JobRequests {
   /** Handles a request from the local API. `isAdmin` is true on the admin socket. */
-  ask(body: AskBody, isAdmin: boolean): RequestResult
+  request(body: AskBody, isAdmin: boolean): RequestResult
   /** Handles a request from another site. Request and response are strings. */
-  answer(from: SiteName, incoming: string): Promise<string>
+  respond(from: SiteName, incoming: string): Promise<string>
   /** Whether the config names this user key under `[operators]`. */
   isOperator(key: string): boolean
 }
@@ -111,7 +111,7 @@ export function jobRequests(parts: RequestParts): JobRequests {
   return {
     isOperator: (key) => parts.operators().has(key),
 
-    async ask({ site, note, args }, isAdmin) {
+    async request({ site, note, args }, isAdmin) {
       if (site === self.site) return handleLocally(parts, { note, args, from: self.site, isAdmin })
       if (site === '') return locate(parts, note)
       const to = parseSiteName(site)
@@ -132,7 +132,7 @@ export function jobRequests(parts: RequestParts): JobRequests {
           )
     },
 
-    async answer(from, incoming) {
+    async respond(from, incoming) {
       if (!rate.allow(from))
         return JSON.stringify(refused('busy', 'too many requests; try again later'))
       const result = await handleLocally(parts, { ...parseIncoming(incoming), from })
@@ -238,7 +238,7 @@ async function handleLocally(parts: RequestParts, incoming: IncomingRequest): Re
   const operator = operatorOf(parts, request, incoming.isAdmin === true)
   if (!operator.ok) return operator
   if (request.verb === 'account' || request.verb === 'claim') {
-    const result = await parts.people.answer(request, incoming.isAdmin === true)
+    const result = await parts.people.handleRequest(request, incoming.isAdmin === true)
     return result.ok ? ok(value(result.value)) : result
   }
   if (request.verb === 'list') return ok(value(listOf(parts, request, incoming.args)))
@@ -359,13 +359,13 @@ async function applyCommand(
   const { loop, watchers, chunks } = parts
   // [NAME-8]
   const document = command.verb === 'release' && get(loop.tables, 'jobNotes', job.id)?.document
-  const notMember = document && (await parts.people.whyNotInProject(document))
+  const notMember = document && (await parts.people.checkMembership(document))
   if (notMember) return notMember
   const inputs = parseHash(command.change?.inputs ?? '')
   if (inputs && (await retainInputs(chunks, job.id, inputs)) > 0) {
     return refused('conflict', 'some inputs are missing; upload them first')
   }
-  const response = await watchers.ask((request) =>
+  const response = await watchers.request((request) =>
     loop.push({
       kind: 'verbRequested',
       request,

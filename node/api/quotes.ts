@@ -19,9 +19,9 @@ import { checkJobDocument } from './submission.ts'
 
 export interface Quotes {
   /** Requests a new quote [QUOTE-4]. */
-  ask(document: JobDocument, constraints: Constraints, times?: string): Reply<QuoteResponse>
+  request(document: JobDocument, constraints: Constraints, times?: string): Reply<QuoteResponse>
   /** Returns the newest cached quote with this key. */
-  kept(key: Hash): Reply<QuoteResponse>
+  cached(key: Hash): Reply<QuoteResponse>
 }
 
 const perMinute = 60
@@ -50,7 +50,7 @@ export function openQuotes({
     }
   }
   return {
-    async ask(document, constraints, times) {
+    async request(document, constraints, times) {
       const tasks = tasksOf(document)
       if (!tasks.ok) return refused('malformed', `${tasks.refusal.reason}: ${tasks.refusal.detail}`)
       const invalid = checkJobDocument({ self, loop }, document)
@@ -61,7 +61,7 @@ export function openQuotes({
           `quote rate limit exceeded (${perMinute} per minute and user); try again shortly`,
         )
       }
-      const result = await watchers.ask((request) =>
+      const result = await watchers.request((request) =>
         loop.push({ kind: 'quoteRequested', request, document: { ...document, ...constraints } }),
       )
       if (result.kind !== 'quoted') return refusalOf(result)
@@ -71,7 +71,7 @@ export function openQuotes({
       return { ok: true, value: response }
     },
 
-    async kept(key) {
+    async cached(key) {
       const result = cache.get(key)
       if (result && result.madeEpochMs + cacheMs >= clock.now()) return { ok: true, value: result }
       return refused(

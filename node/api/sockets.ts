@@ -45,7 +45,7 @@ export async function openSockets(
       }),
       (one) => one.stop(),
     )
-    node.metrics.addDoor(path === socketPath ? 'socket' : 'admin', () => server.counters())
+    node.metrics.addListener(path === socketPath ? 'socket' : 'admin', () => server.counters())
   }
   const isShared = (socketMode & 0o077) !== 0
   if (isShared) await listen(join(directory, adminSocketName), 0o600, true)

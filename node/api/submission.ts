@@ -26,7 +26,7 @@ export interface SubmissionParts {
   readonly loop: Loop
   readonly chunks: ChunkStore
   readonly watchers: Watchers
-  readonly people: Pick<Users, 'whyTakenBack' | 'whyUnproven' | 'whyNotInProject' | 'pays'>
+  readonly people: Pick<Users, 'checkNotRevoked' | 'checkProven' | 'checkMembership' | 'allowanceOf'>
   /**
    * Whether the caller may be an account other than the daemon's, so that its user name must be
    * proven [NAME-1].
@@ -52,11 +52,11 @@ export async function submit(
   }
   const { document, id } = job.value
   const unproven =
-    parts.people.whyTakenBack(document.key) ??
-    (parts.mustProve ? parts.people.whyUnproven(document.key, document.user) : undefined)
+    parts.people.checkNotRevoked(document.key) ??
+    (parts.mustProve ? parts.people.checkProven(document.key, document.user) : undefined)
   const { user } = document
   const refusal =
-    unproven ?? (await parts.people.whyNotInProject(document)) ?? checkJobDocument(parts, document)
+    unproven ?? (await parts.people.checkMembership(document)) ?? checkJobDocument(parts, document)
   if (refusal) return refusal
   const constraints =
     alter === undefined || get(loop.tables, 'jobs', id)
@@ -74,7 +74,7 @@ export async function submit(
       return stagingRefusal(error)
     }
   }
-  const response = await watchers.ask((request) =>
+  const response = await watchers.request((request) =>
     loop.push({
       kind: 'jobSubmitted',
       request,
@@ -87,7 +87,7 @@ export async function submit(
     if (!get(loop.tables, 'jobs', id)) await chunks.release(inputsOwner(id))
     return refusalOf(response)
   }
-  const allowance = parts.people.pays(document)
+  const allowance = parts.people.allowanceOf(document)
   const { already, obstacle } = response
   return ok({
     job: response.job,

@@ -22,7 +22,7 @@ export interface Reloading {
    * Applies the new config to components outside the loop. Changes to `restartKeys` are not in
    * effect.
    */
-  taken(config: Config, restartKeys: readonly string[], self: Self): void
+  apply(config: Config, restartKeys: readonly string[], self: Self): void
 }
 
 export interface Reloaded extends ConfigChanges {
@@ -34,7 +34,7 @@ export type Reload = () => Outcome<Reloaded, { readonly detail: string }>
 
 /** Creates the reload function. `text` is the config with which the daemon started. */
 export function openReload(parts: Reloading, text: string): Reload {
-  const { path, self, loop, logger, refusal, taken } = parts
+  const { path, self, loop, logger, refusal, apply } = parts
   let last = text
   const reload: Reload = () => {
     try {
@@ -51,7 +51,7 @@ export function openReload(parts: Reloading, text: string): Reload {
       last = next
       const now = { ...self, ...settingsOf(config) }
       loop.configure(now)
-      taken(config, restart, now)
+      apply(config, restart, now)
       const { bidder } = config.market
       return ok({ live, restart, ...(bidder !== '' && { programs: [bidder] }) })
     } catch (error) {

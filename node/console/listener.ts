@@ -63,7 +63,7 @@ export async function openConsole(
     })
     if (!server) return
     opened.add(server, (one) => one.stop())
-    node.metrics.addDoor(name, () => server.counters())
+    node.metrics.addListener(name, () => server.counters())
     if (server.port > 0) logger.info('web console is listening', { port: server.port })
   }
   const socketPath = join(directory, consoleSocketName)

@@ -126,7 +126,7 @@ export function openProjectSlices(parts: ProjectSlicesParts): ProjectSlices {
     const users = rules ? usersAt(rules, from) : []
     if (!rules || users.length === 0) return { known: rules ? 1 : 0, people: [] }
     if (wanted > 0n) {
-      const done = await watchers.ask((request) =>
+      const done = await watchers.request((request) =>
         loop.push({ kind: 'sliceRequested', request, project, grantee: from, wanted }),
       )
       if (done.kind === 'refused') {

@@ -111,7 +111,7 @@ async function unmatchedFiles(
   work: Work,
   { directory, collected }: { readonly directory: string; readonly collected: Collected },
 ): Promise<readonly { readonly path: string; readonly reason: 'unmatched' }[]> {
-  const top = await parts.workspace.look(directory, '', { offset: 0, bytesMax: 0 })
+  const top = await parts.workspace.inspect(directory, '', { offset: 0, bytesMax: 0 })
   const entries =
     top.kind === 'directory' ? top.entries.filter(({ name }) => !name.startsWith('.')) : []
   if (entries.length === 0) return []

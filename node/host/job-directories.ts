@@ -176,7 +176,7 @@ async function createOne(
   }
   if (!account) return
   await mkdir(join(directory, temporaryName), { recursive: true, mode: 0o700 })
-  await workspace.give(directory, account)
+  await workspace.changeOwner(directory, account)
 }
 
 function scriptsOf({ document, environment, isBatchHost = false }: DirectoryPlan): Map<string, string> {

@@ -60,12 +60,12 @@ export function withJobAccounts(workspace: Workspace): Workspace {
     },
     peek: (directory, stream, range) =>
       sharing(directory, () => workspace.peek(directory, stream, range)),
-    async look(directory, path, range) {
+    async inspect(directory, path, range) {
       const names = path.split('/').filter((name) => name !== '')
       const ancestors = names.map((_, at) => join(directory, ...names.slice(0, at + 1)))
       // The workspace rejects such a path.
       if (!names.includes('..')) await asOwner(directory, sharePaths, [directory, ...ancestors])
-      return workspace.look(directory, path, range)
+      return workspace.inspect(directory, path, range)
     },
     async removeTasks(tranche, tasks) {
       for (let at = 0; at < tasks.length; at += batchSize) {

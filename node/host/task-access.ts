@@ -40,7 +40,7 @@ export interface TaskAccessParts {
 }
 
 export interface TaskAccess {
-  isAsked(request: string): boolean
+  handles(request: string): boolean
   answer(from: SiteName, request: string): Promise<string>
   stop(): void
 }
@@ -97,7 +97,7 @@ interface Session {
   dropped: number
   taken: number
   code: number | undefined
-  lastAskedMs: number
+  lastRequestMs: number
   readonly waitMs: number
   wake: (() => void) | undefined
   /** The terminal's device name, once reported, and its last set size. */
@@ -128,7 +128,7 @@ export function openTaskAccess({ loop, workspace, driver }: TaskAccessParts): Ta
     for (const session of sessions.values()) {
       const hasFinished = !isRunning(session.tranche, session.task)
       if (hasFinished) session.process?.kill()
-      if (now - session.lastAskedMs > idleMs) drop(session)
+      if (now - session.lastRequestMs > idleMs) drop(session)
     }
     for (const [key, at] of closed) if (now - at > 2 * requestAgeMsMax) closed.delete(key)
   })
@@ -210,7 +210,7 @@ export function openTaskAccess({ loop, workspace, driver }: TaskAccessParts): Ta
       dropped: 0,
       taken: 0,
       code: undefined,
-      lastAskedMs: clock.monotonicMs(),
+      lastRequestMs: clock.monotonicMs(),
       wake: undefined,
       waitMs: exec.terminal === 1 ? typingWaitMs : waitMs,
       tty: undefined,
@@ -248,14 +248,14 @@ export function openTaskAccess({ loop, workspace, driver }: TaskAccessParts): Ta
       drop(session)
       return over()
     }
-    session.lastAskedMs = clock.monotonicMs()
+    session.lastRequestMs = clock.monotonicMs()
     writeInput(session, params)
     void resize(session, params).catch(() => undefined)
     return readOutput(session, offset, drop)
   }
 
   return {
-    isAsked: (request) => request.startsWith(taskRequestPrefix),
+    handles: (request) => request.startsWith(taskRequestPrefix),
     async answer(from, request) {
       const value = decode(request.slice(taskRequestPrefix.length), { bytesMax: 2 * requestBytesMax })
       const params = value.ok ? shaped(requestShape, value.value) : value
@@ -359,7 +359,7 @@ async function readPath(
   at: { path: string; offset: number },
 ): Promise<TaskResponse> {
   const { path, offset } = at
-  const seen = await workspace.look(directory, path, { offset, bytesMax: readBytesMax })
+  const seen = await workspace.inspect(directory, path, { offset, bytesMax: readBytesMax })
   if (seen.kind === 'directory') {
     const entries = JSON.stringify(seen.entries)
     return { kind: 'directory', entries }

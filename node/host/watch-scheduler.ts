@@ -40,7 +40,7 @@ export interface WatchOptions extends Polling {
 
 export interface Watch {
   /** Polls immediately, or after the poll in progress. */
-  look(): void
+  poll(): void
   stop(): Promise<void>
 }
 
@@ -337,7 +337,7 @@ export function watchScheduler(options: WatchOptions): Watch {
   poll()
 
   return {
-    look() {
+    poll() {
       noteActivity()
       poll()
     },

@@ -34,7 +34,7 @@ async function* onePiece(bytes: Uint8Array): AsyncIterable<Uint8Array> {
 /** A request whose body has been read completely and is within its size limit. */
 export interface Request {
   /** The value of the path parameter; '' if the route has none. */
-  readonly place: string
+  readonly pathParam: string
   readonly query: URLSearchParams
   readonly body: Uint8Array
 }
@@ -70,7 +70,7 @@ export interface Endpoint<Node> {
   /** Parses and validates a request. The result is the `params` of `handle`. */
   read(request: Request): Outcome<object, ApiRefusal>
   /** Runs the handler. The caller must have passed `authorize`. */
-  answer(node: Node, params: object, caller: Call): Reply<unknown>
+  handle(node: Node, params: object, caller: Call): Reply<unknown>
 }
 
 /** Types of the path parameters, by name. */
@@ -134,13 +134,13 @@ export function endpointsFor<Node>() {
       parameters: parser.parameters,
       bodyKeys: parser.bodyKeys ?? [],
       bodyBytesMax: parser.bodyBytesMax,
-      read({ place: pathParam, query, body }) {
+      read({ pathParam, query, body }) {
         const named = readPathParam(path, pathParam)
         if (!named.ok) return named
         const parsed = parser.read(query, body)
         return parsed.ok ? ok({ ...parsed.value, ...named.value }) : parsed
       },
-      answer: async (node, params, caller) =>
+      handle: async (node, params, caller) =>
         handler(
           node,
           params as Params & PathParamsOf<Route>,

@@ -43,10 +43,10 @@ export interface ApiBounds {
   readonly idleMs: number
   readonly stallMs: number
   /** Time limit for the handler to return a response or start a stream. */
-  readonly answerMs: number
+  readonly responseMs: number
   /** Interval at which these time limits are checked. */
   readonly checkMs: number
-  readonly bodyBytesInAll: number
+  readonly bodyBytesTotal: number
   /**
    * Bytes of a rejected body that are read and discarded, so that the client can receive the error.
    */
@@ -61,9 +61,9 @@ const apiBounds: ApiBounds = {
   headersMs: 10_000,
   idleMs: 15_000,
   stallMs: 120_000,
-  answerMs: 600_000,
+  responseMs: 600_000,
   checkMs: 1_000,
-  bodyBytesInAll: 128 * 1024 * 1024,
+  bodyBytesTotal: 128 * 1024 * 1024,
   wastedBytes: 32 * 1024 * 1024,
   stopMs: 5_000,
 }
@@ -104,7 +104,7 @@ interface Shared<Node = unknown> {
   readonly counters: Counters
   readonly stopping: AbortController
   readonly gate: Gate
-  readonly strangers: Unauthenticated | undefined
+  readonly unauthenticated: Unauthenticated | undefined
   readonly logAction: ApiServerOptions<Node>['logAction']
 }
 
@@ -124,11 +124,11 @@ export async function startServer<Node>(options: ApiServerOptions<Node>): Promis
     node: options.node,
     logger: options.logger,
     bounds,
-    budget: { bytesLeft: bounds.bodyBytesInAll },
+    budget: { bytesLeft: bounds.bodyBytesTotal },
     counters: openCounters(),
     stopping: new AbortController(),
     gate: options.gate,
-    strangers: options.gate.isPublic
+    unauthenticated: options.gate.isPublic
       ? boundUnauthenticated(server, Math.ceil(bounds.connectionsMax / 2))
       : undefined,
     logAction: options.logAction,
@@ -239,7 +239,7 @@ async function serveOne(
     }
   } catch (error) {
     const expected = disconnected.signal.aborted || shared.stopping.signal.aborted
-    await onFailure(shared, { request, response, error, gone: expected || response.destroyed })
+    await onFailure(shared, { request, response, error, isDisconnected: expected || response.destroyed })
   }
 }
 
@@ -263,7 +263,7 @@ async function handleRequest(
     return ok(undefined)
   }
   const { url, caller } = admitted.value
-  if (caller.via !== 'anonymous') shared.strangers?.know(request.socket)
+  if (caller.via !== 'anonymous') shared.unauthenticated?.markAuthenticated(request.socket)
   const [path, search] = split(url, '?')
   const found = findEndpoint(shared.endpoints, request.method ?? '', path)
   if (!found.ok) return found
@@ -279,14 +279,14 @@ async function handleRequest(
   }
   const body = await readBody(request, endpoint.bodyBytesMax, shared.budget)
   if (!body.ok) return body
-  const params = endpoint.read({ place: pathParam, query, body: body.value })
+  const params = endpoint.read({ pathParam, query, body: body.value })
   if (!params.ok) return params
   // Stopping aborts streams, because they may never end. Other requests may finish.
   const signal = AbortSignal.any([disconnected, shared.stopping.signal])
   const result = await withTimeout(
-    endpoint.answer(shared.node, params.value, { ...caller, signal }),
+    endpoint.handle(shared.node, params.value, { ...caller, signal }),
     disconnected,
-    shared.bounds.answerMs,
+    shared.bounds.responseMs,
   )
   if (!result.ok) return result
   if (endpoint.log) {
@@ -411,7 +411,7 @@ interface Failed {
   readonly request: IncomingMessage
   readonly response: ServerResponse
   readonly error: unknown
-  readonly gone: boolean
+  readonly isDisconnected: boolean
 }
 
 async function onFailure(shared: Shared, failed: Failed): Promise<void> {
@@ -422,7 +422,7 @@ async function onFailure(shared: Shared, failed: Failed): Promise<void> {
     shared.logger.warn('disconnected an API client that stopped reading', { path })
     return
   }
-  if (failed.gone) {
+  if (failed.isDisconnected) {
     shared.counters.add('api_aborted')
     response.destroy()
     return

@@ -6,7 +6,7 @@ import type { Socket } from 'node:net'
 
 export interface Unauthenticated {
   /** Marks a connection on which a logged-in user has sent a request. */
-  know(socket: Socket): void
+  markAuthenticated(socket: Socket): void
 }
 
 export function boundUnauthenticated(server: Server, max: number): Unauthenticated {
@@ -20,5 +20,5 @@ export function boundUnauthenticated(server: Server, max: number): Unauthenticat
     oldest!.destroy()
     open.delete(oldest!)
   })
-  return { know: (socket) => void open.delete(socket) }
+  return { markAuthenticated: (socket) => void open.delete(socket) }
 }

@@ -39,7 +39,7 @@ export const peerLogBounds: PeerLogBounds = {
 
 export interface PeerLog {
   /** Whether a bulk stream with this header requests a log file. */
-  isAsked(header: string): boolean
+  handles(header: string): boolean
   /**
    * Streams the response. Throws an error whose code is sent to the peer: `malformed`, `busy`,
    * `quarantined`, `internal`.
@@ -60,7 +60,7 @@ export function openPeerLog(
   const bytes = openRate(bytesPerMinute, limits.sitesMax)
   let active = 0
   return {
-    isAsked: (header) => header.startsWith(headerStart),
+    handles: (header) => header.startsWith(headerStart),
     async *serve(from, header) {
       const decoded = decode(header, { bytesMax: headerBytesMax })
       const request = decoded.ok ? shaped(headerShape, decoded.value) : decoded

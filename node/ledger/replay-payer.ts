@@ -57,7 +57,7 @@ interface CachedReplay {
   readonly tables: readonly { readonly size: number }[]
   /** Root hashes at previously requested sizes, newest last. */
   roots: readonly { readonly size: number; readonly root: Uint8Array }[]
-  fault: string
+  error: string
 }
 
 function fresh(home: SiteName): CachedReplay {
@@ -67,7 +67,7 @@ function fresh(home: SiteName): CachedReplay {
     tables.push(table)
     return table
   }
-  return { replay: openReplay(home, checkNow, { recordsOf }), tables, roots: [], fault: '' }
+  return { replay: openReplay(home, checkNow, { recordsOf }), tables, roots: [], error: '' }
 }
 
 function recordsIn({ tables }: CachedReplay): number {
@@ -95,7 +95,7 @@ export function openPayerReplays(
     const { home } = request
     const before = cache.get(home)
     const known = store(home, before ?? fresh(home))
-    const isContinued = known.replay.head().size > 0 && known.fault === ''
+    const isContinued = known.replay.head().size > 0 && known.error === ''
     const found = await replayed(network, known, request)
     if (!isContinued || found.holds || !found.isOther) return found
     // The cached replay may contain entries that the home lost in a restore, so it starts again
@@ -132,7 +132,7 @@ async function replayed(
 ): Promise<Found> {
   const { replay } = known
   const log = remoteLog(network, home, { signal })
-  while (known.fault === '' && replay.head().size < head.size) {
+  while (known.error === '' && replay.head().size < head.size) {
     const from = replay.head().size
     const index = (from - (from % tileWidth)) / tileWidth
     const width = Math.min(tileWidth, head.size - index * tileWidth)
@@ -149,14 +149,14 @@ async function replayed(
     }
     for (const entry of bundle.value.slice(from - index * tileWidth)) {
       const [fault] = replay.leaf(entry)
-      if (fault && known.fault === '') known.fault = `entry ${fault.index}: ${fault.detail}`
+      if (fault && known.error === '') known.error = `entry ${fault.index}: ${fault.detail}`
     }
-    if (recordsIn(known) > recordsMax && known.fault === '') {
-      known.fault = `it has more than ${recordsMax} open records`
+    if (recordsIn(known) > recordsMax && known.error === '') {
+      known.error = `it has more than ${recordsMax} open records`
     }
   }
-  const { fault } = known
-  if (fault !== '') return { ...refused(`the ledger of ${home}, ${fault}`), isOther: true }
+  const { error } = known
+  if (error !== '') return { ...refused(`the ledger of ${home}, ${error}`), isOther: true }
   const { size, root } = replay.head()
   if (size === head.size) known.roots = [...known.roots, { size, root }].slice(-homesMax)
   const reached = known.roots.find((one) => one.size === head.size)

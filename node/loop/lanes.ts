@@ -20,7 +20,7 @@ interface WorkItem {
   readonly name: string
   readonly work: (signal: AbortSignal) => Promise<void>
   readonly peer: string | undefined
-  readonly giveUp: AbortController
+  readonly controller: AbortController
   /** Set while the work is running. */
   done: Promise<void> | undefined
 }
@@ -48,7 +48,7 @@ export function openLanes(width: number, logger: Logger): Lanes {
       if (!item) return
       waiting.splice(at, 1)
       account(item, 1)
-      const { signal } = item.giveUp
+      const { signal } = item.controller
       const done = item
         .work(signal)
         .catch((error: unknown) => {
@@ -69,7 +69,7 @@ export function openLanes(width: number, logger: Logger): Lanes {
   return {
     run(name, work, peer) {
       if (known.has(name) || stopping) return
-      const item = { name, work, peer, giveUp: new AbortController(), done: undefined }
+      const item = { name, work, peer, controller: new AbortController(), done: undefined }
       known.set(name, item)
       waiting.push(item)
       next()
@@ -77,7 +77,7 @@ export function openLanes(width: number, logger: Logger): Lanes {
     async end(name) {
       const item = known.get(name)
       if (!item) return
-      item.giveUp.abort(new Error(`${name} was canceled`))
+      item.controller.abort(new Error(`${name} was canceled`))
       const at = waiting.indexOf(item)
       if (at >= 0) {
         waiting.splice(at, 1)
@@ -88,7 +88,7 @@ export function openLanes(width: number, logger: Logger): Lanes {
     async stop() {
       stopping = true
       waiting.length = 0
-      for (const { giveUp } of known.values()) giveUp.abort(new Error('the daemon is stopping'))
+      for (const { controller } of known.values()) controller.abort(new Error('the daemon is stopping'))
       await Promise.all(running)
     },
   }

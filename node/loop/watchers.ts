@@ -8,16 +8,16 @@ import { clock } from '../system/clock.ts'
 
 export interface Watchers {
   /** Assigns a request ID, passes it to `push`, and resolves with the response. */
-  ask(push: (request: string) => void): Promise<Answer>
+  request(push: (request: string) => void): Promise<Answer>
   /**
    * Sends a request that issues a public statement, and retries while the daemon has only just
    * started [DELIVER-8].
    */
-  askToIssue(push: (request: string) => void): Promise<Answer>
-  answered(request: string, response: Answer): void
+  requestIssue(push: (request: string) => void): Promise<Answer>
+  respond(request: string, response: Answer): void
   changed(job: JobId): void
   /** Publishes an event that changes no record, such as transfer progress. */
-  happened(job: JobId, event: JobEvent): void
+  publish(job: JobId, event: JobEvent): void
   /** Calls `wake` on each change. Returns a function that unsubscribes. */
   watch(job: JobId, wake: (event?: JobEvent) => void): () => void
   /** Returns the number of job changes since the daemon started. */
@@ -46,7 +46,7 @@ export function openWatchers(): Watchers {
   /** The number of each job's last change, in ascending order. */
   const latest = new Map<JobId, number>()
   let evictedUpTo = 0
-  const ask: Watchers['ask'] = (push) => {
+  const request: Watchers['request'] = (push) => {
     const request = `r${next++}`
     return new Promise<Answer>((resolve) => {
       pending.set(request, resolve)
@@ -54,17 +54,17 @@ export function openWatchers(): Watchers {
     })
   }
   return {
-    ask,
-    async askToIssue(push) {
+    request,
+    async requestIssue(push) {
       const startedMs = clock.monotonicMs()
       for (;;) {
-        const response = await ask(push)
+        const response = await request(push)
         const isEarly = response.kind === 'refused' && response.code === 'not_heard'
         if (!isEarly || clock.monotonicMs() - startedMs > earlyMsMax) return response
         await clock.sleep(retryMs)
       }
     },
-    answered(request, response) {
+    respond(request, response) {
       pending.get(request)?.(response)
       pending.delete(request)
     },
@@ -96,7 +96,7 @@ export function openWatchers(): Watchers {
       for (const done of waiting) done()
       for (const wake of watching.get(job) ?? []) wake()
     },
-    happened(job, event) {
+    publish(job, event) {
       for (const wake of watching.get(job) ?? []) wake(event)
     },
     watch(job, wake) {

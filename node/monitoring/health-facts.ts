@@ -17,7 +17,7 @@ export interface HealthFacts {
   /** How tasks can reach the site's keys, unless the config accepts that. */
   readonly exposure?: Pick<Finding, 'text' | 'todo'> | undefined
   /** One message for each job account that cannot be used. */
-  readonly accountFaults?: readonly string[]
+  readonly accountErrors?: readonly string[]
   /** Why tasks have no sandbox although bubblewrap is installed. */
   readonly sandboxFault?: string | undefined
   /** Free space in the data directory; undefined if the system does not report it. */
@@ -30,7 +30,7 @@ export interface HealthFacts {
   /** Changed config keys that take effect only after a restart. */
   readonly restartKeys: readonly string[]
   /** Why the daemon would not start with the config file as it is on disk. */
-  readonly configFault?: string | undefined
+  readonly configError?: string | undefined
   /** Commands that would give users the access that they lack. */
   readonly accessFixes?: readonly string[]
   /** Absent if the check is off. */

@@ -115,10 +115,10 @@ const checks: Readonly<Record<HealthCheck, (input: CheckInput) => Found | undefi
     )
   },
 
-  job_accounts({ accountFaults = [] }) {
-    const [text] = accountFaults
+  job_accounts({ accountErrors = [] }) {
+    const [text] = accountErrors
     const todo = 'fix the account, or remove it from accounts.map and accounts.pool'
-    return text === undefined ? undefined : { text, todo, count: accountFaults.length }
+    return text === undefined ? undefined : { text, todo, count: accountErrors.length }
   },
 
   isolation: ({ exposure }) => exposure,
@@ -131,11 +131,11 @@ const checks: Readonly<Record<HealthCheck, (input: CheckInput) => Found | undefi
     }
   },
 
-  config_file({ configFault }) {
-    return configFault === undefined
+  config_file({ configError }) {
+    return configError === undefined
       ? undefined
       : {
-          text: `the daemon cannot reload or restart with its config file: ${configFault}`,
+          text: `the daemon cannot reload or restart with its config file: ${configError}`,
           todo: 'fix gridnode.toml, then run: gridnode reload',
         }
   },

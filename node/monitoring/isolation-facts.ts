@@ -12,7 +12,7 @@ export function openIsolationFacts(parts: {
   readonly directory: string
   readonly driver: Driver
   config(): Config
-}): (config: Config) => Promise<Pick<HealthFacts, 'exposure' | 'accountFaults'>> {
+}): (config: Config) => Promise<Pick<HealthFacts, 'exposure' | 'accountErrors'>> {
   const { directory, driver } = parts
   // These two sections take effect only after a restart.
   const { scheduler, staging } = parts.config()
@@ -21,7 +21,7 @@ export function openIsolationFacts(parts: {
   )
   return async (config) => ({
     exposure: exposureOf({ ...config, scheduler }, driver.isolation?.sandbox === 'bubblewrap'),
-    accountFaults: await check(config.accounts),
+    accountErrors: await check(config.accounts),
   })
 }
 

@@ -27,10 +27,10 @@ export interface MetricsFacts extends CreditFacts {
   readonly overview: Overview
   readonly measures: Measurements
   readonly health: HealthResponse
-  readonly schedulerAnswers: boolean
+  readonly isSchedulerUp: boolean
   readonly counters: Readonly<Record<string, number>>
   /** Server counters by listener. The metrics label for a listener is `door`. */
-  readonly doors: Readonly<Record<string, Readonly<Record<string, number>>>>
+  readonly listeners: Readonly<Record<string, Readonly<Record<string, number>>>>
   /** Number of console pages being viewed. */
   readonly consolePages: number
   readonly spool: { readonly bytes: number; readonly bytesMax: number }
@@ -240,14 +240,14 @@ function marketFamilies(facts: MetricsFacts): AnyFamily[] {
 }
 
 function daemonFamilies(facts: MetricsFacts): AnyFamily[] {
-  const { measures, counters, doors, spool, diskBytesFree, process } = facts
+  const { measures, counters, listeners, spool, diskBytesFree, process } = facts
   const transfer = {
     in: counters['fetchBytesReceived'] ?? 0,
     out: counters['fetchBytesServed'] ?? 0,
   }
   return [
     gauge('scheduler_up', '1 if the scheduler responded to the last query.', {
-      value: Number(facts.schedulerAnswers),
+      value: Number(facts.isSchedulerUp),
     }),
     timed(
       'scheduler_call_duration_seconds',
@@ -279,7 +279,7 @@ function daemonFamilies(facts: MetricsFacts): AnyFamily[] {
     counter(
       'api_requests',
       'Number of requests to the daemon, by listener and result.',
-      ...Object.entries(doors).flatMap(([door, counts]) =>
+      ...Object.entries(listeners).flatMap(([door, counts]) =>
         requestResults(counts).map(([answer, value]) => ({ labels: { door, answer }, value })),
       ),
     ),

@@ -39,7 +39,7 @@ export interface SiteHealthParts {
 }
 
 export interface SiteHealth {
-  look(): Promise<HealthResponse>
+  check(): Promise<HealthResponse>
   /** Returns whether the daemon can still write: no commit has been pending for half a minute. */
   isAlive(): boolean
   diskBytesFree(): Promise<number | undefined>
@@ -52,7 +52,7 @@ interface CachedHealth {
   readonly drainedEpochMs: number | undefined
   /** Changes with the config file and with each backup. */
   readonly stamp: string
-  readonly answer: Promise<HealthResponse>
+  readonly response: Promise<HealthResponse>
 }
 
 const cacheMs = 5_000
@@ -101,7 +101,7 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
       self: { ...self, draining, keepResultsSeconds, billing },
       now: clock.now(),
       startedEpochMs: parts.startedEpochMs,
-      schedulerSilent: parts.driver.silence(),
+      schedulerSilent: parts.driver.outage(),
       ...(await isolationFacts(parts.config())),
       sandboxFault: parts.driver.isolation?.sandboxFault,
       diskBytesFree: disk,
@@ -109,7 +109,7 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
       commitSeconds: Math.max(commit.worst(), commit.pending()),
       rootKeyEpochMs,
       restartKeys: parts.restartKeys(),
-      configFault: checkConfigFile(configPath, self.site, parts.configRefusal),
+      configError: checkConfigFile(configPath, self.site, parts.configRefusal),
       accessFixes: accessFixes(directory, {
         mode: api.socketMode | socketMode,
         gid: process.getegid!(),
@@ -123,7 +123,7 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
   }
 
   return {
-    look() {
+    check() {
       const [atMs, config] = [clock.monotonicMs(), parts.config()]
       const drainedEpochMs = manualDrain(loop.tables)?.sinceEpochMs
       const stamp = `${fileStamp(configPath)} ${lastBackupEpochMs()}`
@@ -132,9 +132,9 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
         cached.drainedEpochMs === drainedEpochMs &&
         cached.stamp === stamp
       if (!cached || !isSame || atMs - cached.atMs > cacheMs) {
-        cached = { atMs, config, drainedEpochMs, stamp, answer: runChecks() }
+        cached = { atMs, config, drainedEpochMs, stamp, response: runChecks() }
       }
-      return cached.answer
+      return cached.response
     },
     isAlive: () => measures.commit.pending() < commitSecondsMax,
     diskBytesFree,

@@ -38,7 +38,7 @@ export interface SiteMetrics {
   text(accept: string): Promise<{ readonly type: string; readonly text: string }>
   readonly pages: OpenPages
   /** Adds a listener's request counters to the metrics. */
-  addDoor(name: string, counters: () => Readonly<Record<string, number>>): void
+  addListener(name: string, counters: () => Readonly<Record<string, number>>): void
 }
 
 type Families = ReturnType<typeof metricsOf>
@@ -54,7 +54,7 @@ export function openSiteMetrics(parts: SiteMetricsParts): SiteMetrics {
   const collect = async (): Promise<Families> => {
     const config = parts.config()
     const [healthResponse, diskBytesFree, openFiles] = await Promise.all([
-      health.look(),
+      health.check(),
       health.diskBytesFree(),
       readdir('/proc/self/fd').then(
         (all) => all.length,
@@ -69,9 +69,9 @@ export function openSiteMetrics(parts: SiteMetricsParts): SiteMetrics {
       now: clock.now(),
       isReady: true,
       health: healthResponse,
-      schedulerAnswers: driver.silence() === undefined,
+      isSchedulerUp: driver.outage() === undefined,
       counters: parts.counters(),
-      doors: Object.fromEntries([...listeners].map(([name, counters]) => [name, counters()])),
+      listeners: Object.fromEntries([...listeners].map(([name, counters]) => [name, counters()])),
       consolePages: pages.count(),
       spool: { bytes: chunks.usage().bytes, bytesMax: config.staging.spoolBytesMax },
       diskBytesFree,
@@ -95,7 +95,7 @@ export function openSiteMetrics(parts: SiteMetricsParts): SiteMetrics {
       return { type: contentTypes[format], text: exposition(await cached.made, format) }
     },
     pages,
-    addDoor: (name, counters) => void listeners.set(name, counters),
+    addListener: (name, counters) => void listeners.set(name, counters),
   }
 }
 
@@ -130,7 +130,7 @@ export async function serveMetrics({
       return one.stop()
     },
   )
-  metrics.addDoor('metrics', () => server.counters())
+  metrics.addListener('metrics', () => server.counters())
   logger.info('serving metrics', { host: listen.host, port: server.port })
 }
 

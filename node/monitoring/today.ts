@@ -52,7 +52,7 @@ export async function todayView(
     readonly tables: Tables
     readonly history: Pick<History, 'readOwn'>
     readonly trade: Pick<Trade, 'today'>
-    readonly driver: Pick<MeasuredDriver, 'silence'>
+    readonly driver: Pick<MeasuredDriver, 'outage'>
     readonly measures: Pick<Measurements, 'scheduler'>
   },
   now = clock.now(),
@@ -65,7 +65,7 @@ export async function todayView(
     today.reduce((all, point) => all + point[of], 0)
   const { earned, spent } = await trade.today(now)
   const { tasks, sinceEpochMs } = waitingNow(tables)
-  const silence = driver.silence()
+  const silence = driver.outage()
   return {
     fromEpochMs,
     earned: String(earned),

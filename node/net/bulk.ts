@@ -152,7 +152,7 @@ export interface ServeOptions {
   /** Opens the source. A piece may be overwritten once the next one is requested. */
   open(header: string, signal: AbortSignal): AsyncIterable<Uint8Array>
   /** Called for source errors that have no code, which indicate a bug. */
-  onFault(error: unknown): void
+  onInternalError(error: unknown): void
 }
 
 /** Serves one bulk stream. @throws if the reader violates the protocol or disconnects */
@@ -174,7 +174,7 @@ export async function serveBulk(stream: Stream, options: ServeOptions): Promise<
     } catch (error) {
       if (pipe.closed.aborted) throw error
       counters.add('fetchesFailed')
-      if (!isForPeer(error)) options.onFault(error)
+      if (!isForPeer(error)) options.onInternalError(error)
       await pipe.write(errorFrameOf(error, bounds))
     }
     await finishBoth(pipe, control)
@@ -233,7 +233,7 @@ async function sendData(
   const keepAlive = clock.every(bounds.fetchKeepAliveMs, () => {
     // If the send buffer is full, the reader still has data to read and needs no keepalive. A
     // failed write fires `closed`, which ends the wait for the source.
-    if (!waiting || !pipe.hasRoom()) return
+    if (!waiting || !pipe.isWritable()) return
     counters.add('fetchKeepAlives')
     pipe.write(idleFrame).catch(() => undefined)
   })
@@ -250,7 +250,7 @@ async function sendData(
       for (let at = 0; at < chunk.byteLength; at += frameBytes) {
         const part = chunk.subarray(at, at + frameBytes)
         await pipe.write(headerOf(frameKind.data, part.byteLength))
-        await pipe.writeLent(part)
+        await pipe.writeBorrowed(part)
       }
       total += chunk.byteLength
       counters.add('fetchBytesServed', chunk.byteLength)
@@ -271,7 +271,7 @@ export interface BulkPool {
 }
 
 interface Pooled {
-  readonly dialled: Promise<Connection>
+  readonly dialed: Promise<Connection>
   users: number
   idle: Timer | undefined
 }
@@ -296,13 +296,13 @@ export function openBulkPool(options: {
     const existing = pool.get(peer.id)
     if (existing) return existing
     const dialed = options.dial(peer, stopping.signal)
-    const pooled: Pooled = { dialled: dialed, users: 0, idle: undefined }
+    const pooled: Pooled = { dialed, users: 0, idle: undefined }
     const drop = (): void => {
       pooled.idle?.stop()
       if (pool.get(peer.id) === pooled) pool.delete(peer.id)
     }
     pool.set(peer.id, pooled)
-    pooled.dialled.then((connection) => {
+    pooled.dialed.then((connection) => {
       unreachable.delete(peer.id)
       connection.addEventListener('close', drop)
       if (connection.status !== 'open') drop()
@@ -330,11 +330,11 @@ export function openBulkPool(options: {
         pooled.idle?.stop()
         pooled.idle = clock.after(bounds.bulkIdleMs, () => {
           if (pool.get(peer.id) === pooled) pool.delete(peer.id)
-          pooled.dialled.then((connection) => void connection.close()).catch(() => undefined)
+          pooled.dialed.then((connection) => void connection.close()).catch(() => undefined)
         })
       }
       try {
-        return { connection: await orAborted(pooled.dialled, signal), release }
+        return { connection: await orAborted(pooled.dialed, signal), release }
       } catch (error) {
         release()
         if (signal.aborted) throw failure('aborted', 'the bulk stream was aborted', signal.reason)

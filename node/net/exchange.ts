@@ -43,7 +43,7 @@ export async function orAborted<T>(promise: Promise<T>, signal: AbortSignal): Pr
 
 export interface SendRequestOptions {
   readonly bounds: NetBounds
-  readonly answerBytesMax: number
+  readonly responseBytesMax: number
   readonly signal: AbortSignal
 }
 
@@ -56,7 +56,7 @@ export async function sendRequest(stream: Stream, request: string, options: Send
   try {
     if (signal.aborted) throw failure('aborted', 'the client aborted', signal.reason)
     await pipe.write(frameOf(frameKind.text, request))
-    const header = await readHeader(pipe, options.answerBytesMax)
+    const header = await readHeader(pipe, options.responseBytesMax)
     if (!header) throw failure('broken', 'the peer closed the stream without a response')
     if (header.kind === frameKind.error) await readError(pipe, header.bytes)
     if (header.kind !== frameKind.answer) {
@@ -75,11 +75,11 @@ export async function sendRequest(stream: Stream, request: string, options: Send
 
 export interface ServeRequestOptions {
   readonly bounds: NetBounds
-  readonly questionBytesMax: number
-  readonly answerBytesMax: number
+  readonly requestBytesMax: number
+  readonly responseBytesMax: number
   handle(request: string, signal: AbortSignal): Promise<string>
   /** Called for errors of `handle` that have no code, which indicate a bug. */
-  onFault(error: unknown): void
+  onInternalError(error: unknown): void
 }
 
 /**
@@ -94,7 +94,7 @@ export async function serveRequest(stream: Stream, options: ServeRequestOptions)
     pipe.abort(failure('timeout', 'timed out waiting for the request')),
   )
   try {
-    const request = await readText(pipe, frameKind.text, options.questionBytesMax)
+    const request = await readText(pipe, frameKind.text, options.requestBytesMax)
     timeout.stop()
     await pipe.write(await responseFrame(request, pipe, options))
     await pipe.finish()
@@ -120,12 +120,12 @@ async function responseFrame(
   try {
     const text = await orAborted(options.handle(request, signal), signal)
     const bytes = Buffer.byteLength(text)
-    if (bytes <= options.answerBytesMax) return frameOf(frameKind.answer, text)
-    const excess = `response of ${bytes} bytes exceeds the limit of ${options.answerBytesMax}`
+    if (bytes <= options.responseBytesMax) return frameOf(frameKind.answer, text)
+    const excess = `response of ${bytes} bytes exceeds the limit of ${options.responseBytesMax}`
     return errorFrameOf(failure('refused', excess), bounds)
   } catch (error) {
     if (pipe.closed.aborted) throw error
-    if (!isForPeer(error)) options.onFault(error)
+    if (!isForPeer(error)) options.onInternalError(error)
     return errorFrameOf(error, bounds)
   } finally {
     timer.stop()

@@ -46,7 +46,7 @@ export async function joinVia(options: JoinOptions): Promise<string> {
     const stream = await connection.newStream(protocol, { signal })
     const response = sendRequest(stream, request, {
       bounds: netBounds,
-      answerBytesMax: limits.messageBytes,
+      responseBytesMax: limits.messageBytes,
       signal,
     })
     return await orAborted(response, signal)

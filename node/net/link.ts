@@ -92,7 +92,7 @@ export function openLink(options: LinkOptions): Link {
       while (queue.length > 0 && !isClosed) {
         // A frame is dequeued only when it can be sent; until then it counts toward the queue
         // limit.
-        await pipe.room()
+        await pipe.writable()
         if (queue.length > 0) await pipe.write(nextBatch())
       }
     } catch (error) {

@@ -36,9 +36,9 @@ export interface LinksOptions {
   onUp(peer: Known, connection: Connection): void
   onDown(peer: Known): void
   /** Called when an on-demand link could not be opened. */
-  onAway(peer: Known): void
+  onUnreachable(peer: Known): void
   /** Called when a member with an on-demand link has become a neighbor. */
-  onNeighbour(peer: Known, connection: Connection): void
+  onNeighbor(peer: Known, connection: Connection): void
   log(level: LogLevel, text: string, fields: Record<string, unknown>): void
 }
 
@@ -61,7 +61,7 @@ export interface Links {
 
 /** An outbound stream that has not become a link yet. */
 interface Opening {
-  readonly giveUp: AbortController
+  readonly controller: AbortController
   isHelloSent: boolean
 }
 
@@ -81,7 +81,7 @@ interface Peer {
   /** The peer's recent incarnations, ending with the one linked most recently. */
   incarnations: string[]
   /** Delays reporting a failed on-demand link, because the peer's own stream may still arrive. */
-  away: Timer | undefined
+  unreachableTimer: Timer | undefined
 }
 
 interface Proposal {
@@ -193,7 +193,7 @@ export function openLinks(options: LinksOptions): Links {
         redial: undefined,
         failures: 0,
         incarnations: [],
-        away: undefined,
+        unreachableTimer: undefined,
       }
       peers.set(known.id, peer)
     }
@@ -216,8 +216,8 @@ export function openLinks(options: LinksOptions): Links {
     peer.link?.end(failure('broken', 'the peer opened a newer message stream'))
     peer.redial?.stop()
     peer.redial = undefined
-    peer.away?.stop()
-    peer.away = undefined
+    peer.unreachableTimer?.stop()
+    peer.unreachableTimer = undefined
     const site = peer.known.site
     peer.linkedMs = clock.monotonicMs()
     peer.heartbeatMs = peer.linkedMs + entropy.jitter(heartbeatEveryMs / 2, 1_000)
@@ -298,14 +298,14 @@ export function openLinks(options: LinksOptions): Links {
     let connection: Connection | undefined
     try {
       counters.add('dials')
-      connection = await options.dial(known, opening.giveUp.signal)
-      const signal = AbortSignal.any([opening.giveUp.signal, clock.deadline(bounds.handshakeMs)])
+      connection = await options.dial(known, opening.controller.signal)
+      const signal = AbortSignal.any([opening.controller.signal, clock.deadline(bounds.handshakeMs)])
       const stream = await connection.newStream(options.protocol, { signal })
       const pipe = openPipe(stream, bounds)
       const stop = (): void => pipe.abort(failure('aborted', 'the message stream was abandoned'))
       signal.addEventListener('abort', stop, { once: true })
       if (signal.aborted) stop()
-      await pipe.room()
+      await pipe.writable()
       opens += 1
       opening.isHelloSent = true
       const sinceMs = clock.now()
@@ -322,7 +322,7 @@ export function openLinks(options: LinksOptions): Links {
   async function open(peer: Peer): Promise<void> {
     peer.redial = undefined
     if (stopped || peer.link || peer.opening || peer.known.addresses.length === 0) return
-    const opening: Opening = { giveUp: new AbortController(), isHelloSent: false }
+    const opening: Opening = { controller: new AbortController(), isHelloSent: false }
     peer.opening = opening
     try {
       const proposal = await propose(peer.known, opening)
@@ -348,16 +348,16 @@ export function openLinks(options: LinksOptions): Links {
 
   function reportUnreachable(peer: Peer): void {
     if (stopped || peers.get(peer.known.id) !== peer) return
-    peer.away ??= clock.after(bounds.redialSecondMs, () => {
-      peer.away = undefined
-      if (!peer.link) options.onAway(peer.known)
+    peer.unreachableTimer ??= clock.after(bounds.redialSecondMs, () => {
+      peer.unreachableTimer = undefined
+      if (!peer.link) options.onUnreachable(peer.known)
     })
   }
 
   function abortOpening(peer: Peer, reason: string): void {
     const opening = peer.opening
     peer.opening = undefined
-    opening?.giveUp.abort(failure('aborted', reason))
+    opening?.controller.abort(failure('aborted', reason))
   }
 
   function isStale(peer: Peer, hello: Hello): boolean {
@@ -375,7 +375,7 @@ export function openLinks(options: LinksOptions): Links {
       )
       try {
         const hello = parseHello(await readText(pipe, frameKind.hello, bounds.helloBytes))
-        await pipe.room()
+        await pipe.writable()
         const known = members.byId(id)
         if (!known || stopped) throw failure('refused', 'not a member')
         const peer = peerOf(known)
@@ -406,7 +406,7 @@ export function openLinks(options: LinksOptions): Links {
     reach(known) {
       const peer = peerOf(known)
       if (known.addresses.length === 0) reportUnreachable(peer)
-      else if (!peer.away) void open(peer)
+      else if (!peer.unreachableTimer) void open(peer)
     },
     up: () => [...peers.values()].filter((peer) => peer.link).map((peer) => peer.known.site),
     refresh(removed) {
@@ -415,7 +415,7 @@ export function openLinks(options: LinksOptions): Links {
         if (!peer) continue
         peers.delete(known.id)
         peer.redial?.stop()
-        peer.away?.stop()
+        peer.unreachableTimer?.stop()
         abortOpening(peer, 'no longer a member')
         peer.link?.end(failure('refused', 'no longer a member'))
       }
@@ -425,7 +425,7 @@ export function openLinks(options: LinksOptions): Links {
         const moved = peer.known.addresses.join() !== known.addresses.join()
         const isNeighborNow = peer.known.onDemand && !known.onDemand
         peer.known = known
-        if (isNeighborNow && peer.link) options.onNeighbour(known, peer.link.connection)
+        if (isNeighborNow && peer.link) options.onNeighbor(known, peer.link.connection)
         if (moved) peer.failures = 0
         if (moved || known.onDemand || !peer.redial) schedule(peer)
       }
@@ -435,7 +435,7 @@ export function openLinks(options: LinksOptions): Links {
       heartbeats.stop()
       for (const peer of peers.values()) {
         peer.redial?.stop()
-        peer.away?.stop()
+        peer.unreachableTimer?.stop()
         abortOpening(peer, 'the network is shutting down')
         peer.link?.end(failure('aborted', 'the network is shutting down'))
       }

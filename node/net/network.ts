@@ -75,8 +75,8 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
       options.onPeer(peer.site, 'up')
     },
     onDown: (peer) => options.onPeer(peer.site, 'down'),
-    onAway: (peer) => options.onPeer(peer.site, 'away'),
-    onNeighbour: (peer, connection) => gossipStreams.open(peer, connection),
+    onUnreachable: (peer) => options.onPeer(peer.site, 'away'),
+    onNeighbor: (peer, connection) => gossipStreams.open(peer, connection),
     log,
   })
   const messageConnection = (peer: Known): Connection | undefined => links.get(peer.id)?.connection

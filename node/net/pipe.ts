@@ -34,15 +34,15 @@ export interface ReadingPipe extends PipeEnd {
 
 export interface WritingPipe extends PipeEnd {
   /** Returns whether `write` would accept data without waiting. */
-  hasRoom(): boolean
+  isWritable(): boolean
   /** Resolves when buffer space is available. */
-  room(): Promise<void>
+  writable(): Promise<void>
   /**
    * Waits for buffer space, then passes the bytes to the stream, which references them until sent.
    */
   write(bytes: Uint8Array): Promise<void>
   /** Like `write`, but the caller may reuse the bytes once it resolves. */
-  writeLent(bytes: Uint8Array): Promise<void>
+  writeBorrowed(bytes: Uint8Array): Promise<void>
 }
 
 export type Pipe = ReadingPipe & WritingPipe
@@ -113,11 +113,11 @@ export function openPipe(stream: Stream, bounds: NetBounds): Pipe {
     closed: closing.signal,
     readExactly: reader.readExactly,
     readSome: reader.readSome,
-    hasRoom: () => !stream.writableNeedsDrain && !closing.signal.aborted,
-    room: writable,
+    isWritable: () => !stream.writableNeedsDrain && !closing.signal.aborted,
+    writable,
     write,
     // Copies the bytes, because the stream does not report when they have been sent.
-    writeLent: (bytes) => write(new Uint8Array(bytes)),
+    writeBorrowed: (bytes) => write(new Uint8Array(bytes)),
     progress: () => drains + reader.received(),
     async finish() {
       try {

@@ -84,10 +84,10 @@ export async function serveProtocols(libp2p: Node, parts: ServeParts): Promise<v
       counters.add('requestsReceived')
       const served = serveRequest(stream, {
         bounds,
-        questionBytesMax: bounds.requestBytes,
-        answerBytesMax: bounds.requestBytes,
+        requestBytesMax: bounds.requestBytes,
+        responseBytesMax: bounds.requestBytes,
         handle: (request, signal) => options.onRequest(from.site, request, signal),
-        onFault: onInternalError('request'),
+        onInternalError: onInternalError('request'),
       })
       countFailure(served, 'request')
     }),
@@ -107,7 +107,7 @@ export async function serveProtocols(libp2p: Node, parts: ServeParts): Promise<v
           counters,
           channels,
           open: (header, signal) => options.onFetch(from.site, header, signal),
-          onFault: onInternalError('fetch'),
+          onInternalError: onInternalError('fetch'),
         })
         countFailure(served, 'fetch')
       }),
@@ -133,10 +133,10 @@ export async function serveProtocols(libp2p: Node, parts: ServeParts): Promise<v
       const address = connection.remoteAddr.toString()
       const served = serveRequest(stream, {
         bounds,
-        questionBytesMax: bounds.joinRequestBytes,
-        answerBytesMax: limits.messageBytes,
+        requestBytesMax: bounds.joinRequestBytes,
+        responseBytesMax: limits.messageBytes,
         handle: (request) => onJoin.call(options, request, address),
-        onFault: onInternalError('join'),
+        onInternalError: onInternalError('join'),
       })
       countFailure(served, 'join')
     },

@@ -142,10 +142,10 @@ export function openWritingPipe(socket: Socket, bounds: NetBounds): WritingPipe 
   }
   return {
     ...end,
-    hasRoom: () => !isBusy() && !end.closed.aborted,
-    room: writable,
+    isWritable: () => !isBusy() && !end.closed.aborted,
+    writable,
     write,
-    async writeLent(bytes) {
+    async writeBorrowed(bytes) {
       // Copying a small piece is faster than waiting until it has been sent.
       if (bytes.byteLength <= copiedBytesMax) return write(new Uint8Array(bytes))
       await write(bytes)

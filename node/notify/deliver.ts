@@ -15,7 +15,7 @@ export type Messages = readonly [AnyNotice, ...AnyNotice[]]
 
 export interface Deliverer {
   /** Throws unless every program accepts the notification. No mail is sent if `to` is empty. */
-  tell(id: string, to: readonly string[], all: Messages): Promise<void>
+  deliver(id: string, to: readonly string[], all: Messages): Promise<void>
 }
 
 const outputBytesMax = 64 * 1024
@@ -35,7 +35,7 @@ export function openDeliverer(parts: {
     runProgram(argv, { input, signal, timeoutMs: programMs })
 
   return {
-    async tell(id, to, all) {
+    async deliver(id, to, all) {
       const config = parts.config()
       const { run: program, mail } = config
       const targets: ['run' | 'mail', () => Promise<void>][] = []

@@ -7,14 +7,14 @@ import type { HealthNotice } from './notification-text.ts'
 
 export interface HealthWatch {
   /** Starts polling if notifications are configured. Polling stops when they no longer are. */
-  look(): void
+  start(): void
   stop(): void
 }
 
 interface Known {
   readonly finding: Finding
   readonly sinceEpochMs: number
-  readonly isTold: boolean
+  readonly isNotified: boolean
 }
 
 export function openHealthWatch(parts: {
@@ -46,14 +46,14 @@ export function openHealthWatch(parts: {
         .map((finding) => [finding.check, finding]),
     )
     for (const [check, finding] of problems) {
-      const one = known.get(check) ?? { finding, sinceEpochMs: now, isTold: false }
-      const isDue = !one.isTold && now - one.sinceEpochMs >= parts.afterMs
-      const isTold = one.isTold || (isDue && (await notify({ ...one, finding }, false)))
-      known.set(check, { finding, sinceEpochMs: one.sinceEpochMs, isTold })
+      const one = known.get(check) ?? { finding, sinceEpochMs: now, isNotified: false }
+      const isDue = !one.isNotified && now - one.sinceEpochMs >= parts.afterMs
+      const isNotified = one.isNotified || (isDue && (await notify({ ...one, finding }, false)))
+      known.set(check, { finding, sinceEpochMs: one.sinceEpochMs, isNotified })
     }
     for (const [check, one] of known) {
       if (problems.has(one.finding.check)) continue
-      if (!one.isTold || (await notify(one, true))) known.delete(check)
+      if (!one.isNotified || (await notify(one, true))) known.delete(check)
     }
   }
 
@@ -69,7 +69,7 @@ export function openHealthWatch(parts: {
   }
 
   return {
-    look() {
+    start() {
       if (!timer && !isStopped && parts.isWanted()) schedule()
     },
     stop() {

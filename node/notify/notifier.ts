@@ -35,7 +35,7 @@ export interface NoticesParts {
 
 export interface Notices {
   /** Schedules a poll. Call it after a notice is added or the configuration changes. */
-  look(): void
+  wake(): void
   stop(): void
 }
 
@@ -127,7 +127,7 @@ export function openNotices(parts: NoticesParts): Notices {
         parts.lastLines,
       )
       const addresses = to === '' ? [] : to.split(',')
-      await deliverer.tell(all[0]!.key, addresses, messages as unknown as Messages)
+      await deliverer.deliver(all[0]!.key, addresses, messages as unknown as Messages)
       for (const one of all) finish(one, true)
     } catch (error) {
       for (const one of all) {
@@ -192,7 +192,7 @@ export function openNotices(parts: NoticesParts): Notices {
     }
     timer?.stop()
     timer = nextMs === Infinity ? undefined : clock.after(nextMs, schedulePoll)
-    watch.look()
+    watch.start()
   }
 
   /** Writes usage records one batch at a time, because the disk may be slow or full. */
@@ -233,11 +233,11 @@ export function openNotices(parts: NoticesParts): Notices {
     afterMs: bounds.healthAfterMs,
     isWanted: () => parts.config().site.length > 0,
     health: parts.health,
-    tell: (notice) => deliverer.tell(notice.finding.check, parts.config().site, [notice]),
+    tell: (notice) => deliverer.deliver(notice.finding.check, parts.config().site, [notice]),
   })
   schedulePoll()
   return {
-    look: schedulePoll,
+    wake: schedulePoll,
     stop() {
       stopping.abort()
       for (const one of [timer, soon, retry]) one?.stop()

@@ -320,7 +320,7 @@ export interface Driver {
    * Includes these queues in subsequent `capacity` results and allows submissions to request them.
    * Absent if the scheduler has no queues.
    */
-  lookAt?(queues: readonly string[]): void
+  trackQueues?(queues: readonly string[]): void
   /** Idempotent by tag. `localId` is the job ID that the scheduler's own commands use. */
   submit(
     submission: Submission,

@@ -12,7 +12,7 @@ export interface SchedulerOutage {
 
 export interface MeasuredDriver extends Driver {
   /** Returns the current outage, or undefined if the last calls succeeded. */
-  silence(): SchedulerOutage | undefined
+  outage(): SchedulerOutage | undefined
 }
 
 export function measuredDriver(
@@ -45,7 +45,7 @@ export function measuredDriver(
       throw error
     }
   }
-  const { enter, lookAt } = driver
+  const { enter, trackQueues } = driver
   return {
     kind: driver.kind,
     get abilities() {
@@ -63,10 +63,10 @@ export function measuredDriver(
     cancel: (tag, tasks, signal) => timed('cancel', () => driver.cancel(tag, tasks, signal)),
     control: (tag, tasks, action, signal) => driver.control(tag, tasks, action, signal),
     ...(enter && { enter: enter.bind(driver) }),
-    ...(lookAt && { lookAt: lookAt.bind(driver) }),
+    ...(trackQueues && { trackQueues: trackQueues.bind(driver) }),
     forget: (tag) => driver.forget(tag),
     onHint: (listener) => driver.onHint(listener),
-    silence() {
+    outage() {
       const [first, second] = [...outages.values()]
       return first && second && second.sinceEpochMs < first.sinceEpochMs ? second : first
     },

@@ -53,17 +53,17 @@ interface Probe {
   /** The location of this program determines the scheduler's directory. */
   readonly argv: readonly string[]
   /** Matches the output; the first group is the version. */
-  readonly says: RegExp
+  readonly pattern: RegExp
 }
 
 /** In order of preference. Three of the schedulers have a qstat command. */
 const probes: readonly Probe[] = [
-  { kind: 'slurm', argv: ['sinfo', '--version'], says: /^slurm(?:-wlm)? (\d[\w.-]*)/m },
-  { kind: 'pbs', argv: ['qstat', '--version'], says: /pbs_version = (\S+)/ },
-  { kind: 'torque', argv: ['qstat', '--version'], says: /^Version: (\d[\w.-]*)/m },
-  { kind: 'grid-engine', argv: ['qstat', '-help'], says: /^(?:\w*GE|GCS|OCS) (\d\S*)/m },
-  { kind: 'lsf', argv: ['lsid'], says: /(?:LSF|OpenLava)[^\n]*?(\d+\.[\d.]+)/i },
-  { kind: 'htcondor', argv: ['condor_version'], says: /\$CondorVersion: (\d[\w.]*)/ },
+  { kind: 'slurm', argv: ['sinfo', '--version'], pattern: /^slurm(?:-wlm)? (\d[\w.-]*)/m },
+  { kind: 'pbs', argv: ['qstat', '--version'], pattern: /pbs_version = (\S+)/ },
+  { kind: 'torque', argv: ['qstat', '--version'], pattern: /^Version: (\d[\w.-]*)/m },
+  { kind: 'grid-engine', argv: ['qstat', '-help'], pattern: /^(?:\w*GE|GCS|OCS) (\d\S*)/m },
+  { kind: 'lsf', argv: ['lsid'], pattern: /(?:LSF|OpenLava)[^\n]*?(\d+\.[\d.]+)/i },
+  { kind: 'htcondor', argv: ['condor_version'], pattern: /\$CondorVersion: (\d[\w.]*)/ },
 ]
 
 const timeoutMs = 30_000
@@ -90,7 +90,7 @@ export async function detectSchedulers(
 }
 
 async function detectOne(
-  { kind, argv, says: pattern }: Probe,
+  { kind, argv, pattern }: Probe,
   environment: Environment,
 ): Promise<FoundScheduler | UnidentifiedCommand | undefined> {
   const path = environment['PATH'] ?? ''

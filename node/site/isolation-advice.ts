@@ -31,7 +31,7 @@ async function sandboxNotes(config: Config): Promise<string[]> {
   const { scheduler } = config
   if (scheduler.kind !== 'embedded') return []
   const { openSandbox } = await import('../scheduler/processes/sandbox.ts')
-  const { sandbox, fault } =
+  const { sandbox, error } =
     scheduler.sandbox === 'none'
       ? {}
       : await openSandbox({
@@ -50,9 +50,9 @@ async function sandboxNotes(config: Config): Promise<string[]> {
       : []
   if (sandbox || scheduler.sandbox === 'none') return mapped
   const cause =
-    fault === undefined
+    error === undefined
       ? 'bubblewrap is not installed'
-      : `bubblewrap is installed but fails (${fault})`
+      : `bubblewrap is installed but fails (${error})`
   return scheduler.sandbox === 'auto'
     ? [...unisolatedNotes(config, cause, 'Install or fix bubblewrap'), ...mapped]
     : [`${cause}. Until that is fixed, the daemon does not start.`]

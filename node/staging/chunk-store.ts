@@ -67,7 +67,7 @@ export interface ChunkStore {
   /** Returns the path of a retained chunk, for callers that read and verify it themselves. */
   fileOf(hash: Hash): string
   /** Collects garbage if this size does not fit. @throws SPOOL_FULL if it still does not */
-  demandRoom(sizeBytes: number): Promise<void>
+  requireSpace(sizeBytes: number): Promise<void>
   /** Stores a chunk. @throws CHUNK_MISMATCH, SPOOL_FULL */
   put(hash: Hash, bytes: Uint8Array): Promise<void>
   /** Stores a regular file's chunks. @throws FILE_CHANGED, SPOOL_FULL, PATH_REFUSED */
@@ -82,7 +82,7 @@ export interface ChunkStore {
   gc(): Promise<{ readonly chunks: number; readonly bytes: number }>
   usage(): ChunkStoreUsage
   /** Delegates chunk lookups and the I/O of small chunks to `worker`, while it is available. */
-  keepSmallBy(worker: SmallChunkWorker): void
+  useSmallChunkWorker(worker: SmallChunkWorker): void
   /** Chunk-sized buffers, shared by all staging that uses this store. */
   readonly buffers: BufferPool
 }
@@ -194,7 +194,7 @@ class DirectoryChunkStore implements ChunkStore {
     return bytes?.length
   }
 
-  async demandRoom(sizeBytes: number): Promise<void> {
+  async requireSpace(sizeBytes: number): Promise<void> {
     if (!this.#fits(sizeBytes)) await this.gc()
     if (!this.#fits(sizeBytes)) throw this.#full(sizeBytes)
   }
@@ -255,7 +255,7 @@ class DirectoryChunkStore implements ChunkStore {
     return { bytes: this.#bytes, bytesMax, chunks: this.#count, corrupt: this.#corrupt }
   }
 
-  keepSmallBy(worker: SmallChunkWorker): void {
+  useSmallChunkWorker(worker: SmallChunkWorker): void {
     this.#worker = worker
   }
 
@@ -394,7 +394,7 @@ class DirectoryChunkStore implements ChunkStore {
     const found = await this.#touch(hash)
     if (found?.size === bytes.length) return
     if (found) this.#removeCorrupt(hash, found.ino)
-    if (!this.#fits(bytes.length)) await this.demandRoom(bytes.length)
+    if (!this.#fits(bytes.length)) await this.requireSpace(bytes.length)
     if (!this.#fits(bytes.length)) throw this.#full(bytes.length)
     // Counting before the write keeps concurrent writes within the quota.
     this.#bytes += bytes.length

@@ -53,7 +53,7 @@ class Part implements ResultPart {
 }
 
 interface Walk {
-  readonly wanted: OutputFilter
+  readonly filter: OutputFilter
   entries: number
   part: Part
 }
@@ -65,7 +65,7 @@ export function openResultParts(root: Opened): {
   const start = ({ walk: id, tranche, task, patterns: globs }: CollectPart) => {
     const patterns = parseOutputPatterns(globs)
     if (!patterns.ok) throw new NotSmall()
-    const walk = { wanted: openOutputFilter(patterns.value, true), entries: 0, part: new Part() }
+    const walk = { filter: openOutputFilter(patterns.value, true), entries: 0, part: new Part() }
     const started = { walk, steps: steps(root, walk, [tranche, String(task)]) }
     walks.set(id, started)
     return started
@@ -87,7 +87,7 @@ export function openResultParts(root: Opened): {
         const { files, chunks, directories, large } = walk.part
         walk.part = new Part()
         const found = { files, chunks, directories, large }
-        return done ? { ...found, missing: walk.wanted.missing() } : found
+        return done ? { ...found, missing: walk.filter.missing() } : found
       })
       if (!part || part.missing) end(request.walk)
       return part
@@ -120,12 +120,12 @@ function* gather(
   directory: ScopedDescriptor,
   above: readonly string[],
 ): Generator<undefined, void> {
-  const { wanted } = walk
+  const { filter } = walk
   const entries = readdirSync(pathOf(directory), { encoding: 'buffer' })
   const at = above.join('/')
-  if (entries.length === 0 && at !== '' && wanted.takes(at, 'directory')) {
+  if (entries.length === 0 && at !== '' && filter.takes(at, 'directory')) {
     walk.part.directories.push(at)
-    wanted.note(at, 'directory')
+    filter.note(at, 'directory')
   }
   for (const entry of entries) {
     if (++walk.entries > walkEntriesMax) throw new NotSmall()
@@ -133,20 +133,20 @@ function* gather(
     const name = entry.toString()
     const names = [...above, name]
     const path = names.join('/')
-    if (!wanted.enters(path)) continue
+    if (!filter.enters(path)) continue
     if (!Buffer.from(name).equals(entry) || pathErrorOf(path)) throw new NotSmall()
     using found = openScoped(below(directory, entry), O_PATH | O_NOFOLLOW)
     const stats = fstatSync(found.fd)
     if (stats.isDirectory()) {
       using inner = directoryIn(directory, entry)
       yield* gather(walk, inner, names)
-    } else if (stats.isSymbolicLink() || wanted.isShadowed(path)) throw new NotSmall()
-    else if (wanted.takes(path, 'file')) addFile(walk, found, { path, names })
+    } else if (stats.isSymbolicLink() || filter.isShadowed(path)) throw new NotSmall()
+    else if (filter.takes(path, 'file')) addFile(walk, found, { path, names })
   }
 }
 
 function addFile(
-  { part, wanted }: Walk,
+  { part, filter }: Walk,
   found: ScopedDescriptor,
   file: { path: string; names: readonly string[] },
 ): void {
@@ -157,5 +157,5 @@ function addFile(
     part.bytes += stats.size
     part.files.push(readSmallFile(found, { path: file.path, stats, chunks: part.chunks }))
   }
-  wanted.note(file.path, 'file')
+  filter.note(file.path, 'file')
 }

@@ -215,7 +215,7 @@ export function setTime({ fd }: ScopedDescriptor, epochUs: number | undefined): 
 }
 
 interface Gathering {
-  readonly wanted: OutputFilter
+  readonly filter: OutputFilter
   readonly files: Map<string, ManifestFile>
   readonly directories: Set<string>
   readonly chunks: Map<Hash, Uint8Array>
@@ -229,7 +229,7 @@ export function collectSmall(root: Opened, request: CollectSmall): SmallTree | u
   const patterns = parseOutputPatterns(globs)
   if (!patterns.ok) return undefined
   const all: Gathering = {
-    wanted: openOutputFilter(patterns.value, true),
+    filter: openOutputFilter(patterns.value, true),
     files: new Map(),
     directories: new Set(),
     chunks: new Map(),
@@ -250,7 +250,7 @@ export function collectSmall(root: Opened, request: CollectSmall): SmallTree | u
     if (!packed.ok) throw new NotSmall()
     const { treeHash, chunks } = packed.value
     for (const { hash, bytes } of chunks) all.chunks.set(hash, bytes)
-    return { treeHash, manifest, chunks: all.chunks, missing: all.wanted.missing() }
+    return { treeHash, manifest, chunks: all.chunks, missing: all.filter.missing() }
   })
 }
 
@@ -269,22 +269,22 @@ function addStream(all: Gathering, own: ScopedDescriptor, name: string): void {
 
 function gather(all: Gathering, directory: ScopedDescriptor, path: string): void {
   const names = readdirSync(pathOf(directory), { encoding: 'buffer' })
-  if (names.length === 0 && path !== '' && all.wanted.takes(path, 'directory')) {
+  if (names.length === 0 && path !== '' && all.filter.takes(path, 'directory')) {
     all.directories.add(path)
-    all.wanted.note(path, 'directory')
+    all.filter.note(path, 'directory')
   }
   for (const name of names) {
     if (++all.entries > collectedEntries) throw new NotSmall()
     const child = `${path === '' ? '' : `${path}/`}${name.toString()}`
-    if (!all.wanted.enters(child)) continue
+    if (!all.filter.enters(child)) continue
     if (!Buffer.from(name.toString()).equals(name) || pathErrorOf(child)) throw new NotSmall()
     using found = openScoped(below(directory, name), O_PATH | O_NOFOLLOW)
     const stats = fstatSync(found.fd)
     if (stats.isDirectory()) {
       using inner = directoryIn(directory, name)
       gather(all, inner, child)
-    } else if (stats.isSymbolicLink() || all.wanted.isShadowed(child)) throw new NotSmall()
-    else if (all.wanted.takes(child, 'file')) addFile(all, found, child)
+    } else if (stats.isSymbolicLink() || all.filter.isShadowed(child)) throw new NotSmall()
+    else if (all.filter.takes(child, 'file')) addFile(all, found, child)
   }
 }
 
@@ -293,7 +293,7 @@ function addFile(all: Gathering, found: ScopedDescriptor, path: string): void {
   all.bytes += stats.size
   if (all.bytes > all.bytesMax) throw new NotSmall()
   all.files.set(path, readSmallFile(found, { path, stats, chunks: all.chunks }))
-  all.wanted.note(path, 'file')
+  all.filter.note(path, 'file')
 }
 
 /** Reads a file of at most one chunk and adds its bytes to `chunks`. */

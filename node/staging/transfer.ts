@@ -153,7 +153,7 @@ async function fetchChunks(
     report,
   }
   report(state)
-  if (bytesLeft > 0) await store.demandRoom(bytesLeft)
+  if (bytesLeft > 0) await store.requireSpace(bytesLeft)
   const expected = expectedOf(store)
   while (left.size > 0) {
     signal.throwIfAborted()

@@ -87,13 +87,13 @@ export interface Workspace {
    * Links are not followed.
    * @throws PATH_REFUSED
    */
-  look(
+  inspect(
     directory: string,
     path: string,
     range: { offset: number; bytesMax: number },
   ): Promise<InspectedPath>
   /** Transfers ownership of a job's directory and its contents to an account. Requires root. */
-  give(directory: string, account: { readonly uid: number; readonly gid: number }): Promise<void>
+  changeOwner(directory: string, account: { readonly uid: number; readonly gid: number }): Promise<void>
   /** Removes a job's directory, and the tranche's directory once it is empty. Idempotent. */
   remove(directory: string): Promise<void>
   removeTasks(trancheId: TrancheId, tasks: readonly number[]): Promise<void>
@@ -173,7 +173,7 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
       },
     )
   })
-  store.keepSmallBy(small)
+  store.useSmallChunkWorker(small)
   /** Places the small files of a large tree and returns the remaining files. */
   const placeSmallOf = async (
     { files }: Manifest,
@@ -258,8 +258,8 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
       opened(directory, (handle) =>
         peekFile(handle, stream, { offset, bytesMax: Math.min(bytesMax, peekBytesMax) }),
       ),
-    look: (directory, path, range) => opened(directory, (handle) => inspectPath(handle, path, range)),
-    async give(directory, account) {
+    inspect: (directory, path, range) => opened(directory, (handle) => inspectPath(handle, path, range)),
+    async changeOwner(directory, account) {
       // The account must be able to reach its directory, but not to list the others.
       await chmod(pathOf(root), 0o711)
       await using parent = await openDirectory(root, namesOf(directory)[0])

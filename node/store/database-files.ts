@@ -23,7 +23,7 @@ export interface PreservedFiles {
   /** Deletes the preserved files, after the database was opened intact. */
   drop(): void
   /** Restores the database to its original state, now or at the next open. It must be closed. */
-  putBack(): void
+  restore(): void
   /** Leaves the database unchanged, because another process has it open. */
   leave(): void
 }
@@ -65,7 +65,7 @@ export function preserveFiles(directory: string): PreservedFiles {
   }
   return {
     drop: remove,
-    putBack() {
+    restore() {
       if (!existsSync(preserved)) return
       try {
         rmSync(`${preserved}.old`, { recursive: true, force: true })

@@ -86,7 +86,7 @@ export async function openStore(directory: string, options: OpenOptions = {}): P
     commits?.close()
     await database?.close()
     if (error.code === 'LOCKED') preserved?.leave()
-    else preserved?.putBack()
+    else preserved?.restore()
     throw error
   }
 }

@@ -153,7 +153,7 @@ export function openLogins({
     found.used = `at ${new Date(clock.now()).toISOString().slice(11, 19)} UTC by ${about}`
     const longestMs = found.isAdmin ? adminMs : isHttps ? Infinity : httpMs
     const lifetimeMs = Math.min((found.auditSeconds ?? staySeconds) * 1_000, longestMs)
-    const response = await watchers.ask((request) =>
+    const response = await watchers.request((request) =>
       loop.push({
         kind: 'keyProven',
         request,
@@ -191,7 +191,7 @@ export function openLogins({
           'access to admin.sock is required to log in as an administrator or to invite an auditor',
         )
       }
-      const unproven = people.whyUnproven(key, user)
+      const unproven = people.checkProven(key, user)
       if (unproven && !isAdmin) return unproven
       // A caller on the admin socket is the administrator, who may bind a key without proof.
       const bound = unproven ? await people.bind(user, key) : ok(undefined)

@@ -11,7 +11,7 @@ const intervalMs = 60_000
 
 export interface UserMaintenance {
   /** Starts a round immediately, for example after a reload. */
-  look(): void
+  run(): void
   stop(): void
 }
 
@@ -50,7 +50,7 @@ export function openUserMaintenance({
   }
   let timer = clock.after(0, run)
   return {
-    look: run,
+    run,
     stop() {
       isStopped = true
       timer.stop()

@@ -52,7 +52,7 @@ export async function removeUser(
   let detail = `${user} has no registered keys at this site`
   // The command may be repeated with --cancel after the keys are revoked.
   if (hasKeys || openJobs().length === 0) {
-    const response = await watchers.ask((request) =>
+    const response = await watchers.request((request) =>
       loop.push({ kind: 'personForgotten', request, user }),
     )
     if (response.kind !== 'done') return refusalOf(response)
@@ -61,7 +61,7 @@ export async function removeUser(
   const jobs = openJobs()
   const openJobsListed = jobs.slice(0, listedMax).map((job) => jobSummary(tables, job))
   for (const { id } of cancels ? jobs : []) {
-    await watchers.ask((request) => loop.push({ kind: 'cancelRequested', request, job: id }))
+    await watchers.request((request) => loop.push({ kind: 'cancelRequested', request, job: id }))
   }
   return ok({ detail, openJobs: openJobsListed, openJobsTotal: jobs.length, cancelled: cancels })
 }
@@ -75,7 +75,7 @@ export async function eraseUser(
   user: string,
 ): Reply<{ readonly detail: string }> {
   const pseudonym = `erased-${toHex(entropy.randomBytes(4))}`
-  const response = await watchers.ask((request) =>
+  const response = await watchers.request((request) =>
     loop.push({ kind: 'userErased', request, user, pseudonym }),
   )
   if (response.kind !== 'done') return refusalOf(response)
@@ -133,7 +133,7 @@ export async function holdJobsOfFormerMembers(
     const project = document && (await projectLeft(document))
     if (!document || project === undefined) continue
     const { user, key } = document
-    const response = await watchers.ask((request) =>
+    const response = await watchers.request((request) =>
       loop.push({
         kind: 'verbRequested',
         request,

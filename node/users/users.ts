@@ -59,18 +59,18 @@ export interface UsersParts {
 
 export interface Users {
   /** Returns undefined if the key may act under that name [NAME-1]. */
-  whyUnproven(key: string, user: string): ApiRefused | undefined
+  checkProven(key: string, user: string): ApiRefused | undefined
   /** Returns undefined unless the key was revoked. A revoked key cannot be used by any caller. */
-  whyTakenBack(key: string): ApiRefused | undefined
+  checkNotRevoked(key: string): ApiRefused | undefined
   /**
    * Returns undefined if the job has no project, only a label, or a project to which its owner
    * belongs.
    */
-  whyNotInProject(
+  checkMembership(
     job: Pick<JobDocument, 'user' | 'project' | 'allocation'>,
   ): Promise<ApiRefused | undefined>
   /** Returns the allowance that pays for a job, or undefined if there is none. */
-  pays(job: Parameters<typeof allowanceFor>[1]): AllowanceRow | undefined
+  allowanceOf(job: Parameters<typeof allowanceFor>[1]): AllowanceRow | undefined
   /** [ALLOW-7] Returns the allowance of an open job if it is nearly exhausted. */
   nearlySpentFor(job: Job): Pick<JobSummary, 'allowance'>
   /** Applies `nearlySpentFor` to a list, computing each payer's totals only once. */
@@ -83,7 +83,7 @@ export interface Users {
    * line.
    */
   bind(user: string, key: string): Reply<{ readonly detail: string }>
-  forget(user: string, options: { readonly cancels: boolean }): Reply<ForgetResponse>
+  remove(user: string, options: { readonly cancels: boolean }): Reply<ForgetResponse>
   /**
    * [NAME-8] Puts a hold on the jobs of users who have left their project, and returns their ids.
    */
@@ -94,7 +94,7 @@ export interface Users {
   projects(name: string | undefined): readonly ProjectRow[]
   account(user: string): Promise<AccountResponse>
   /** Handles a signed request with the verb `account` or `claim`. */
-  answer(request: JobRequest, isAdmin: boolean): Reply<AccountResponse>
+  handleRequest(request: JobRequest, isAdmin: boolean): Reply<AccountResponse>
 }
 
 /** Creates the directory for login proofs. Users can create files in it but cannot list it. */
@@ -118,7 +118,7 @@ export function openUsers(parts: UsersParts): Users {
   const send = async (
     event: EventFields<'keyProven'> | EventFields<'keyRemoved'>,
   ): Reply<{ readonly detail: string }> => {
-    const response = await watchers.ask((request) => loop.push({ ...event, request }))
+    const response = await watchers.request((request) => loop.push({ ...event, request }))
     return response.kind === 'done' ? ok({ detail: response.detail }) : refusalOf(response)
   }
   const prove = (identity: User, proof: Pick<KnownKey, 'how' | 'account' | 'login'>) =>
@@ -210,7 +210,7 @@ export function openUsers(parts: UsersParts): Users {
   }
 
   return {
-    whyUnproven(key, user) {
+    checkProven(key, user) {
       if (isKeyOf(view(), key, user)) return undefined
       return refused(
         'unproven',
@@ -218,7 +218,7 @@ export function openUsers(parts: UsersParts): Users {
           'it with your login',
       )
     },
-    whyTakenBack(key) {
+    checkNotRevoked(key) {
       const state = view().get('keys', key)?.state ?? 'good'
       return state === 'good'
         ? undefined
@@ -227,7 +227,7 @@ export function openUsers(parts: UsersParts): Users {
             `key ${key.slice(0, 8)} was revoked; delete its file to generate a new key`,
           )
     },
-    async whyNotInProject(job) {
+    async checkMembership(job) {
       for (const project of projectsOf(job)) {
         if (await isMember(job.user, project)) continue
         return refused(
@@ -240,7 +240,7 @@ export function openUsers(parts: UsersParts): Users {
     recheckMembers: () => holdJobsOfFormerMembers(parts, projectLeft),
     removeStrayFiles: () =>
       removeStrayFiles(join(directory, 'people'), (name) => (nonces.get(name) ?? 0) >= clock.now()),
-    pays: (job) => allowanceRow(accounting(), job),
+    allowanceOf: (job) => allowanceRow(accounting(), job),
     nearlySpentFor: (job) => nearlySpentFor(accounting(), job),
     withNearlySpent: (jobs) => withNearlySpent(accounting(), jobs),
     async nonce() {
@@ -275,7 +275,7 @@ export function openUsers(parts: UsersParts): Users {
       })
     },
     bind,
-    async forget(user, options) {
+    async remove(user, options) {
       const done = await removeUser(parts, user, options)
       if (done.ok) await this.recheckMembers()
       return done
@@ -293,7 +293,7 @@ export function openUsers(parts: UsersParts): Users {
         return { user: name, keys: keys.map(keyRow), ...(account !== undefined && { account }) }
       })
     },
-    async answer(request, isAdmin) {
+    async handleRequest(request, isAdmin) {
       const { user, key } = request
       // [NAME-1] A caller on the admin socket is trusted.
       const bound = isAdmin && !isKeyOf(view(), key, user) ? await this.bind(user, key) : undefined
@@ -303,7 +303,7 @@ export function openUsers(parts: UsersParts): Users {
           ? await claim(request)
           : isKeyOf(view(), key, user)
             ? await change(request)
-            : this.whyUnproven(key, user)
+            : this.checkProven(key, user)
       return done && !done.ok ? done : ok(await this.account(user))
     },
     async account(user) {
@@ -312,10 +312,10 @@ export function openUsers(parts: UsersParts): Users {
         .map(keyRow)
       const projects: string[] = []
       for (const name of self().people?.projects.keys() ?? []) {
-        if (!(await this.whyNotInProject({ user, project: name }))) projects.push(name)
+        if (!(await this.checkMembership({ user, project: name }))) projects.push(name)
       }
       const allowances = [undefined, ...projects].flatMap(
-        (project) => this.pays({ user, ...(project !== undefined && { project }) }) ?? [],
+        (project) => this.allowanceOf({ user, ...(project !== undefined && { project }) }) ?? [],
       )
       return { user, site, keys, ...(projects.length > 0 && { projects }), allowances }
     },

@@ -37,9 +37,9 @@ export interface Draft<T> extends View<T> {
     numberOf?: (record: T[K]) => number,
   ): [string, number][]
   /** Returns the records that satisfy `has`, without a full scan; see subset.ts. */
-  those<K extends keyof T & string>(table: K, has: (record: T[K]) => boolean): T[K][]
+  where<K extends keyof T & string>(table: K, has: (record: T[K]) => boolean): T[K][]
   /** Counts the records that satisfy `has`. */
-  howMany<K extends keyof T & string>(table: K, has: (record: T[K]) => boolean): number
+  countWhere<K extends keyof T & string>(table: K, has: (record: T[K]) => boolean): number
   /** Returns the pending changes, table by table, each key once, in order of first write. */
   writes(): Write[]
 }
@@ -87,7 +87,7 @@ export function draft<T>(tables: Tables): Draft<T> {
       }
       return found
     },
-    those(table, has) {
+    where(table, has) {
       const records = tables.get(table) ?? new Map<string, unknown>()
       const own = changed.get(table)
       const found: unknown[] = []
@@ -97,7 +97,7 @@ export function draft<T>(tables: Tables): Draft<T> {
       }
       return found as never
     },
-    howMany(table, has) {
+    countWhere(table, has) {
       const keys = subset(tables.get(table) ?? new Map<string, unknown>(), has)
       let count = keys.size
       for (const [key, record] of changed.get(table) ?? []) {

@@ -76,7 +76,7 @@ export interface ReadOptions {
   /** Default arguments, which the script overrides, as in Grid Engine and LSF. */
   readonly defaults?: readonly string[]
   /** Gridnode options given outside the script. */
-  readonly said?: JobOptions
+  readonly overrides?: JobOptions
   /** The size of an entire node, for scripts that request one. */
   readonly node?: NodeSize | undefined
 }
@@ -99,7 +99,7 @@ export function readDirectives(
   }
   const reading = dialect === undefined ? newReading() : readersOf[dialect](input)
   ignoreForeignDirectives(reading, script, dialect)
-  return finishReading(reading, { grid: readGrid(script), dialect, said: readOptions.said ?? {} })
+  return finishReading(reading, { grid: readGrid(script), dialect, overrides: readOptions.overrides ?? {} })
 }
 
 /** Parses only a command line, to find the script that it refers to. */
@@ -110,7 +110,7 @@ export function readArguments(
   const reading = readersOf[dialect]({ args })
   // Conditional errors cannot be evaluated without the script, which may override them.
   reading.open.length = 0
-  return finishReading(reading, { grid: newReading(), dialect, said: {} })
+  return finishReading(reading, { grid: newReading(), dialect, overrides: {} })
 }
 
 const readersOf: Readonly<Record<Dialect, (input: DialectInput) => Reading>> = {
@@ -124,7 +124,7 @@ const readersOf: Readonly<Record<Dialect, (input: DialectInput) => Reading>> = {
 interface FinishContext {
   readonly grid: Reading
   readonly dialect: Dialect | undefined
-  readonly said: JobOptions
+  readonly overrides: JobOptions
 }
 
 /**
@@ -133,7 +133,7 @@ interface FinishContext {
  */
 function finishReading(
   reading: Reading,
-  { grid, dialect, said }: FinishContext,
+  { grid, dialect, overrides: said }: FinishContext,
 ): Outcome<Directives, DirectivesRefusal> {
   const byLine = <T extends { readonly line: number }>(all: readonly T[]): T[] =>
     all.toSorted((a, b) => a.line - b.line)

@@ -171,7 +171,7 @@ export async function run(
     },
     tty: columns !== undefined,
     columns: () => columns ?? Infinity,
-    colours: options.colours ?? false,
+    colors: options.colours ?? false,
   })
   const home = ctx.tmp()
   const { typed } = options

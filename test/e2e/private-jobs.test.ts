@@ -269,7 +269,7 @@ t('every route is called with a valid request, or is known to select no job', ()
       callsOf(one.method, one.path, 'eve').some(
         ({ url, body }) =>
           !one.read({
-            place: one.path.includes(':id')
+            pathParam: one.path.includes(':id')
               ? job
               : one.path.includes(':site')
                 ? home

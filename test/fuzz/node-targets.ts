@@ -177,7 +177,7 @@ const frames = (corpus: Corpus): Target[] => [
         { file: () => Promise.resolve(undefined) },
         { filesPerMinute: 1e9, bytesPerMinute: 1e12 },
       )
-      log.isAsked(input)
+      log.handles(input)
       await expecting(
         async () => {
           for await (const piece of log.serve(corpus.moments[0]!.site, input)) {
@@ -256,7 +256,7 @@ const api = (corpus: Corpus): Target[] => [
       const whole = Buffer.from(body.join('\n'))
       if (!endpoint || whole.length > Math.max(endpoint.bodyBytesMax, 1_000)) return
       const asked = endpoint.read({
-        place: place.slice(0, urlMax),
+        pathParam: place.slice(0, urlMax),
         query: new URLSearchParams(query.slice(0, urlMax)),
         body: whole,
       })

@@ -105,7 +105,7 @@ t('what JSON can say and no statement can hold stops at the door of the local AP
   const policy = '{"witnesses":["b"],"quorum":-0,"authorities":[]}'
   for (const [path, body] of [...asked, ['/v1/federation/policy', policy] as const]) {
     const endpoint = endpoints.find((one) => one.path === path)!
-    const request = { place: '', query: new URLSearchParams(), body: Buffer.from(body) }
+    const request = { pathParam: '', query: new URLSearchParams(), body: Buffer.from(body) }
     assert.refused(endpoint.read(request), 'malformed')
   }
 })

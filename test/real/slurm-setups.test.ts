@@ -185,7 +185,7 @@ t('several partitions can be named, and a wrong name is told', async (ctx) => {
 t('a partition of the price list is looked at by itself, and takes what names it', async (ctx) => {
   const rig = await rigOf(ctx)
   const driver = await open(ctx, rig)
-  driver.lookAt?.(['guests', 'nosuch'])
+  driver.trackQueues?.(['guests', 'nosuch'])
   const { queues, named = [] } = await driver.capacity(never)
   assert.equal(
     queues.map(({ name }) => name),

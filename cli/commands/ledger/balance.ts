@@ -186,7 +186,7 @@ function amountCells({ agreed, claimed, disputed, settled }: Amounts): string[] 
  * Returns the net debt of each pair whose ledgers are both available, because both sites must sign.
  * If the ledgers differ, the smaller amount is used, which excludes statements in transit.
  */
-async function debtsIn(context: Context, { books: sources }: LedgerSources): Promise<Debt[]> {
+async function debtsIn(context: Context, { ledgers: sources }: LedgerSources): Promise<Debt[]> {
   const nets = new Map<SiteName, ReadonlyMap<SiteName, bigint>>()
   for (const ledger of sources) {
     const { history } = await walkLedger(context, ledger, () => undefined)

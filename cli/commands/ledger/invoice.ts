@@ -156,9 +156,9 @@ function documentOf(
         found,
         period,
         {
-          book: ledger.name,
+          ledger: ledger.name,
           entries: ledger.entries,
-          madeEpochMs: terminal.nowEpochMs(),
+          generatedEpochMs: terminal.nowEpochMs(),
         },
         head,
       )

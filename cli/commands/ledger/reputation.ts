@@ -111,12 +111,12 @@ async function scoreAll(
   const as = context.args.value('as')
   const observers =
     as === undefined
-      ? all.books.filter(({ site }) => site !== subject)
+      ? all.ledgers.filter(({ site }) => site !== subject)
       : [selectLedger(all, { as, other: undefined })]
   if (observers.length === 0) selectLedger(all, { as, other: subject })
   if (as === subject)
     throw usageFailure(`${subject} cannot be its own observer; specify another site with --as`)
-  const given = new Set(all.books.map(({ site }) => site))
+  const given = new Set(all.ledgers.map(({ site }) => site))
   const histories = new Map<SiteName, History>()
   const scores = new Map(
     observers.map(({ site: observer }) => [
@@ -130,7 +130,7 @@ async function scoreAll(
       }),
     ]),
   )
-  for (const ledger of all.books) {
+  for (const ledger of all.ledgers) {
     const { history, members } = await walkLedger(context, ledger, (event) => {
       addOutcomes(outcomesOf(ledger.site, event))
       const isOwnProof =

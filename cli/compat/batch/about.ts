@@ -5,8 +5,8 @@ export type Flavor = 'slurm' | 'posix' | 'torque' | 'grid_engine' | 'lsf'
 
 interface About {
   readonly version: string
-  readonly versionWords: readonly string[]
-  readonly helpWords: readonly string[]
+  readonly versionFlags: readonly string[]
+  readonly helpFlags: readonly string[]
   /** The scheduler whose manual applies. */
   readonly title: string
 }
@@ -18,32 +18,32 @@ interface About {
 const abouts: Readonly<Record<Flavor, About>> = {
   slurm: {
     version: 'slurm 22.05.0-gridnode',
-    versionWords: ['--version', '-V'],
-    helpWords: ['--help', '--usage'],
+    versionFlags: ['--version', '-V'],
+    helpFlags: ['--help', '--usage'],
     title: 'Slurm 22.05',
   },
   posix: {
     version: 'pbs_version = PBSPro_20.0-gridnode',
-    versionWords: ['--version'],
-    helpWords: ['--help'],
+    versionFlags: ['--version'],
+    helpFlags: ['--help'],
     title: 'OpenPBS',
   },
   torque: {
     version: 'Version: 6.1.3-gridnode',
-    versionWords: ['--version'],
-    helpWords: ['--help'],
+    versionFlags: ['--version'],
+    helpFlags: ['--help'],
     title: 'Torque 6.1',
   },
   grid_engine: {
     version: 'SGE 8.1.9-gridnode',
-    versionWords: [],
-    helpWords: ['-help', '--help'],
+    versionFlags: [],
+    helpFlags: ['-help', '--help'],
     title: 'Grid Engine 8.1.9',
   },
   lsf: {
     version: 'IBM Spectrum LSF Standard 10.1.0.12, in the words of gridnode',
-    versionWords: ['-V'],
-    helpWords: ['-h', '--help'],
+    versionFlags: ['-V'],
+    helpFlags: ['-h', '--help'],
     title: 'LSF 10.1',
   },
 }
@@ -55,10 +55,10 @@ export function aboutText(
   args: readonly string[],
 ): string | undefined {
   const [word = '', ...more] = args
-  const { version, versionWords, helpWords, title } = abouts[flavor]
+  const { version, versionFlags, helpFlags, title } = abouts[flavor]
   if (more.length > 0) return undefined
-  if (versionWords.includes(word)) return `${version}\n`
-  if (!helpWords.includes(word)) return undefined
+  if (versionFlags.includes(word)) return `${version}\n`
+  if (!helpFlags.includes(word)) return undefined
   return (
     `${version}\nusage: ${name}: see the ${title} manual; this command uses gridnode.\n` +
     "'gridnode help compat' lists the differences.\n"

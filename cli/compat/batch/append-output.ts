@@ -49,7 +49,7 @@ const blockBytes = 1 << 20
 
 export async function appendOutput(records: Records, append: Append, write: Write): Promise<void> {
   const { record, task, key } = append
-  const receipts = join(records.appendFolder, record.job)
+  const receipts = join(records.appendDirectory, record.job)
   const receipt = join(receipts, `${task}-${sha256Hex(key)}`)
   const target = await realpath(append.target).catch(async () =>
     join(await realpath(dirname(append.target)), basename(append.target)),
@@ -58,13 +58,13 @@ export async function appendOutput(records: Records, append: Append, write: Writ
   const release = await records.lock(`append ${target}`)
   if (!release) throw failure('busy', `another command is appending to ${target}`)
   try {
-    const name = sha256Hex(`${records.appendFolder} ${target}`).slice(0, 32)
-    const intentFile = join(records.appendFolder, `${name}.json`)
+    const name = sha256Hex(`${records.appendDirectory} ${target}`).slice(0, 32)
+    const intentFile = join(records.appendDirectory, `${name}.json`)
     await mkdir(receipts, { recursive: true })
     await removeReceipts(receipts, record.brought)
     await complete(intentFile, target)
     if (await statOf(receipt)) return
-    const spool = join((await spoolDirectory(target)) ?? records.appendFolder, partPrefix + name)
+    const spool = join((await spoolDirectory(target)) ?? records.appendDirectory, partPrefix + name)
     await download(spool, write)
     const intent: Intent = { spool, offset: (await statOf(target))?.size ?? 0, receipt }
     await writeFile(`${intentFile}.part`, JSON.stringify(intent))

@@ -35,7 +35,7 @@ export function listingOf({ manifest }: Pick<Listing, 'manifest'>) {
 
 /** Rescans the job directories that are due. Returns the number of jobs that are not yet due. */
 export async function rescanDue(context: Context, records: Records): Promise<number> {
-  const rescans = records.looks(context.directory)
+  const rescans = records.pendingRescans(context.directory)
   const due = rescans.filter(
     ({ epochMs }) => context.terminal.nowEpochMs() >= epochMs + rescanDelayMs,
   )
@@ -99,6 +99,6 @@ async function rescanDirectory(
       if (error.code === 'unreachable' && isRecent(epochMs)) return
       // The job was cancelled, or has already started with its original files.
     }
-    records.looked(job)
+    records.finishRescan(job)
   }
 }

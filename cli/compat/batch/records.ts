@@ -72,17 +72,17 @@ export interface PendingRescan {
 
 export interface Records {
   /** State of append-output.ts. A job's subdirectory is removed together with its record. */
-  readonly appendFolder: string
+  readonly appendDirectory: string
   get(job: string): JobRecord | undefined
   /** Stores a record. The first call for a job must include its listing. */
   put(record: JobRecord, listing?: TreeListing): void
   /** Returns the directory listing that was sent with the job. */
   listing(job: string): TreeListing
   remove(job: string): void
-  lookLater(rescan: PendingRescan): void
-  looks(node: string): readonly PendingRescan[]
-  isLate(job: string): boolean
-  looked(job: string): void
+  scheduleRescan(rescan: PendingRescan): void
+  pendingRescans(node: string): readonly PendingRescan[]
+  awaitsRescan(job: string): boolean
+  finishRescan(job: string): void
   /** Stores messages about a job's results until a command prints them. */
   addNotes(job: string, text: string): void
   /** Returns and removes the messages for the given jobs, or for all jobs. */
@@ -151,7 +151,7 @@ export function openRecords(terminal: Terminal): Records {
     rmSync(join(appendDirectory, job), { force: true, recursive: true })
   }
   return {
-    appendFolder: appendDirectory,
+    appendDirectory,
     get: (job) => read(join(openDirectory, job)) ?? read(join(completeDirectory, job)),
     put(record, listing) {
       const { job, whole } = record
@@ -164,13 +164,13 @@ export function openRecords(terminal: Terminal): Records {
     listing: (job) =>
       JSON.parse(gunzipSync(readFileSync(join(sentDirectory, job))).toString()) as TreeListing,
     remove,
-    lookLater: (rescan) => write(join(rescanDirectory, rescan.job), JSON.stringify(rescan)),
-    looks: (node) =>
+    scheduleRescan: (rescan) => write(join(rescanDirectory, rescan.job), JSON.stringify(rescan)),
+    pendingRescans: (node) =>
       readdirSync(rescanDirectory)
         .flatMap((job) => read<PendingRescan>(join(rescanDirectory, job)) ?? [])
         .filter((rescan) => rescan.node === node),
-    isLate: (job) => existsSync(join(rescanDirectory, job)),
-    looked: (job) => rmSync(join(rescanDirectory, job), { force: true }),
+    awaitsRescan: (job) => existsSync(join(rescanDirectory, job)),
+    finishRescan: (job) => rmSync(join(rescanDirectory, job), { force: true }),
     addNotes(job, text) {
       const file = join(notesDirectory, job)
       const size = statSync(file, { throwIfNoEntry: false })?.size

@@ -108,7 +108,7 @@ export async function findLines(context: Context, query: LineQuery): Promise<Fou
     .flatMap((row) => linesOf(row, records.get(row.job)))
     // The delay is caused by the rescan and was not requested by the owner.
     .map((line): Line =>
-      line.state === 'parked' && records.isLate(line.row.job)
+      line.state === 'parked' && records.awaitsRescan(line.row.job)
         ? { ...line, state: 'waiting', wait: { reason: 'auction' } }
         : line,
     )

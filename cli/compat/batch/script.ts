@@ -135,7 +135,7 @@ export async function readBatchScript(
       args,
       variables,
       defaults,
-      said: defaultValues,
+      overrides: defaultValues,
       node,
     }),
   )

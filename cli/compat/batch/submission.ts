@@ -145,7 +145,7 @@ async function submitOnce(context: Context, batch: BatchJob): Promise<Submitted>
   }
   records.put(record, listingOf({ manifest }))
   if (isLate) {
-    records.lookLater({
+    records.scheduleRescan({
       job: record.job,
       node: context.directory,
       root: share.root,
@@ -156,7 +156,7 @@ async function submitOnce(context: Context, batch: BatchJob): Promise<Submitted>
     })
   }
   try {
-    const { job } = await postJob(context, { note, sid, user, wishes: constraints, isSilent: true })
+    const { job } = await postJob(context, { note, sid, user, constraints, isSilent: true })
     await reportOmitted(context, left)
     await warnOfPaths(context, { batch, options, root: share.root, directory, manifest })
     await reportVariables(terminal, options, { root: share.root })

@@ -139,7 +139,7 @@ async function run(
     jobContext,
     dialect,
     template.native,
-    template.made,
+    template.generated,
   )
   const { inTaskDirectory, dropped } = template
   const [out, error] = [inTaskDirectory(job.streams.out), inTaskDirectory(job.streams.error)]
@@ -155,7 +155,7 @@ async function run(
     if (reported.size < reportedMax) reported.add(note)
     await terminal.err.write(note)
   }
-  const { array } = template.made.options
+  const { array } = template.generated.options
   const ids = array ? Array.from(rangesValues(array.tasks), (task) => `${id}_${task}`) : [id]
   for (const one of ids) open.add(one)
   return ids

@@ -17,7 +17,7 @@ import { aboveIndex, indexPlaceholder, taskScript } from './task-script.ts'
 export interface Template {
   /** Native options in the dialect's syntax. */
   readonly native: readonly string[]
-  readonly made: GeneratedScript
+  readonly generated: GeneratedScript
   /** The client's environment at submission. */
   readonly env: Readonly<Record<string, string>>
   /** Variables in `drmaa_v_env` that are not exported to the job. */
@@ -110,7 +110,7 @@ export function readTemplate({ dialect, tasks, cwd, pairs }: RawTemplate): Templ
     subdirectory === '' || pattern === '' || isAbsolute(pattern)
       ? pattern
       : join(patternOf(dialect, subdirectory), pattern)
-  return { native, env, dropped, inTaskDirectory, made: { script, command, options } }
+  return { native, env, dropped, inTaskDirectory, generated: { script, command, options } }
 }
 
 /**

@@ -89,7 +89,7 @@ export function qstatOf(flavor: PbsFlavor) {
     const parsed = getopt(args, { command: 'qstat', options: qstatOptions[flavor] })
     const { out, err } = context.terminal
     const { site: server } = await context.client().get<NodeInfo>('/v1/info')
-    const view: PbsView = { flavour: flavor, server, nowEpochMs: context.terminal.nowEpochMs() }
+    const view: PbsView = { flavor, server, nowEpochMs: context.terminal.nowEpochMs() }
     if (parsed.has('server')) return showServer(context, server, parsed.has('full'))
     if (parsed.has('limits')) return showLimits(context, server)
     const ids = parsed.operands.filter((word) => readId(word) !== undefined)
@@ -157,7 +157,7 @@ export function qstatOf(flavor: PbsFlavor) {
 function isHistory(job: PbsJob, view: PbsView, parsed: ReturnType<typeof getopt>): boolean {
   // An array task exists as long as its array does.
   if (!isPbsJobFinished(job) || job.line.row.endedEpochMs === undefined) return false
-  if (view.flavour === 'pbs') return !parsed.has('history') && !parsed.has('finished')
+  if (view.flavor === 'pbs') return !parsed.has('history') && !parsed.has('finished')
   return !parsed.has('full') && !parsed.has('xml') && ageOf(job, view) > keepCompletedMs
 }
 
@@ -177,7 +177,7 @@ function isSelected(job: PbsJob, view: PbsView, { parsed, whole, finished }: Sel
   if (parsed.has('waiting') && !['Q', 'H', 'W'].includes(state)) return false
   if (parsed.has('finished') && whole) return isPbsJobFinished(job)
   if (!isPbsJobFinished(job) || !whole) return true
-  return view.flavour === 'pbs' ? finished : ageOf(job, view) <= keepCompletedMs
+  return view.flavor === 'pbs' ? finished : ageOf(job, view) <= keepCompletedMs
 }
 
 /** Returns the time since the job finished. */
@@ -192,9 +192,9 @@ function cell(text: string, width: number): string {
 /** Formats the default table: id, name, user, time used, state and queue. */
 function table(jobs: readonly PbsJob[], view: PbsView): string {
   if (jobs.length === 0) return ''
-  const widths = view.flavour === 'torque' ? [25, 16, 15, 8, 1, 5] : [26, 16, 16, 8, 1, 5]
+  const widths = view.flavor === 'torque' ? [25, 16, 15, 8, 1, 5] : [26, 16, 16, 8, 1, 5]
   const head =
-    view.flavour === 'torque'
+    view.flavor === 'torque'
       ? ['Job ID', 'Name', 'User', 'Time Use', 'S', 'Queue']
       : ['Job id', 'Name', 'User', 'Time Use', 'S', 'Queue']
   const rows = jobs.map((job) => {
@@ -384,7 +384,7 @@ export function qselectOf(flavor: PbsFlavor) {
     const unsupported = qselectUnsupported.find((name) => parsed.has(name))
     if (unsupported) throw badUsage('qselect', `selecting jobs by ${unsupported} is not supported`)
     const { site: server } = await context.client().get<NodeInfo>('/v1/info')
-    const view: PbsView = { flavour: flavor, server, nowEpochMs: context.terminal.nowEpochMs() }
+    const view: PbsView = { flavor, server, nowEpochMs: context.terminal.nowEpochMs() }
     const states = parsed.value('states')
     const withFinished = parsed.has('history') || /[CF]/.test(states ?? '')
     const { lines } = await findLines(context, { state: withFinished ? 'all' : 'open' })

@@ -17,7 +17,7 @@ export interface PbsJob {
 }
 
 export interface PbsView {
-  readonly flavour: PbsFlavor
+  readonly flavor: PbsFlavor
   readonly server: string
   readonly nowEpochMs: number
 }
@@ -76,11 +76,11 @@ export function pbsJobs(lines: readonly Line[], subjobs: (line: Line) => boolean
  * Returns the state letter. A finished job is C in Torque and F in PBS; a started array is B in
  * PBS.
  */
-export function pbsState({ line, lines, number }: PbsJob, { flavour }: PbsView): string {
+export function pbsState({ line, lines, number }: PbsJob, { flavor }: PbsView): string {
   const letter = letters[line.state]
-  if (letter === 'F') return flavour === 'torque' ? 'C' : 'F'
+  if (letter === 'F') return flavor === 'torque' ? 'C' : 'F'
   const begun = number.endsWith('[]') && lines.some(({ state }) => letters[state] !== 'Q')
-  return begun && flavour === 'pbs' && letter !== 'H' ? 'B' : letter
+  return begun && flavor === 'pbs' && letter !== 'H' ? 'B' : letter
 }
 
 export function isPbsJobFinished({ line }: PbsJob): boolean {
@@ -178,7 +178,7 @@ function both(name: string, value: Attribute['value']): Attribute {
 /** Returns the attribute names and values in output order. */
 export function pbsAttributes(job: PbsJob, view: PbsView): (readonly [string, string])[] {
   return attributes.flatMap((attribute) => {
-    const name = attribute[view.flavour]
+    const name = attribute[view.flavor]
     const value = name === undefined ? undefined : attribute.value(job, view)
     return name === undefined || value === undefined ? [] : [[name, oneLine(value)] as const]
   })

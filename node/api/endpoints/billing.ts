@@ -86,7 +86,7 @@ async function adjust(
   { loop, watchers }: Services,
   command: OperatorRequest,
 ): Reply<AdjustmentResponse> {
-  const response = await watchers.ask((request) =>
+  const response = await watchers.request((request) =>
     loop.push({ kind: 'operatorRequested', request, asked: command }),
   )
   return response.kind === 'spoken'

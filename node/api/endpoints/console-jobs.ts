@@ -152,7 +152,7 @@ export const consoleJobEndpoints = [
           `expected a control command for job ${job.id}, signed by this browser`,
         )
       }
-      const response = await requests.ask({ site, note: params.note, args: {} }, viewer.isAdmin)
+      const response = await requests.request({ site, note: params.note, args: {} }, viewer.isAdmin)
       if (!response.ok) return response
       return response.value.kind === 'value'
         ? ok(response.value.value as VerbResponse)

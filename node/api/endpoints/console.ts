@@ -275,7 +275,7 @@ export const consoleEndpoints = [
     'GET /v1/view/trade',
     { socket: 'user', browser: 'auditor' },
     noParams,
-    async ({ trade }): Reply<TradeResponse> => ok(await trade.look(clock.now())),
+    async ({ trade }): Reply<TradeResponse> => ok(await trade.summarize(clock.now())),
   ),
 
   endpoint(

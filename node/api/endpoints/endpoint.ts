@@ -102,7 +102,7 @@ function checkJobAccess(
   if (reader === 'unrestricted' || maySee(tables, job.id, reader, 'control')) return undefined
   // On this refusal the command proves the owner's new key and retries the request.
   if (job.user === reader.user && !get(tables, 'keys', reader.key)) {
-    return people.whyUnproven(reader.key, reader.user)
+    return people.checkProven(reader.key, reader.user)
   }
   return maySee(tables, job.id, reader, part)
     ? undefined

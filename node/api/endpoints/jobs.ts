@@ -199,7 +199,7 @@ export const jobEndpoints = [
     'POST /v1/ask',
     { socket: 'user', browser: 'none' },
     json(askShape, 2 * requestBytesMax),
-    async (node, params, { isAdmin }): Reply<AskResponse> => node.requests.ask(params, isAdmin),
+    async (node, params, { isAdmin }): Reply<AskResponse> => node.requests.request(params, isAdmin),
   ),
 
   /** Streams events until the job has finished and its results have arrived. */

@@ -303,7 +303,7 @@ export const ledgerEndpoints = [
     ),
     async ({ loop, watchers }, policy): Reply<{ readonly sid: Hash }> =>
       issuedSid(
-        await watchers.askToIssue((request) =>
+        await watchers.requestIssue((request) =>
           loop.push({ kind: 'policyRequested', request, policy }),
         ),
       ),
@@ -334,7 +334,7 @@ export const ledgerEndpoints = [
     ),
     async ({ loop, watchers }, grant): Reply<{ readonly sid: Hash }> =>
       issuedSid(
-        await watchers.askToIssue((request) =>
+        await watchers.requestIssue((request) =>
           loop.push({ kind: 'grantRequested', request, grant }),
         ),
       ),
@@ -382,7 +382,7 @@ export const ledgerEndpoints = [
     },
     json(operatorShape),
     async ({ loop, watchers }, params): Reply<IssuedResponse> => {
-      const response = await watchers.ask((request) =>
+      const response = await watchers.request((request) =>
         loop.push({ kind: 'operatorRequested', request, asked: operatorRequest(params) }),
       )
       if (response.kind !== 'spoken') return refusalOf(response)
@@ -419,7 +419,7 @@ export const ledgerEndpoints = [
     },
     json(record({ site: siteName(), limit: amount() })),
     async ({ tables, self, loop, watchers }, { site, limit }): Reply<{ readonly sid: Hash }> => {
-      const response = await watchers.ask((request) =>
+      const response = await watchers.request((request) =>
         loop.push({ kind: 'creditRequested', request, site, limit }),
       )
       if (response.kind !== 'done') return refusalOf(response)

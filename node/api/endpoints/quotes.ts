@@ -52,7 +52,7 @@ export const quoteEndpoints = [
     { socket: 'user', browser: 'user' },
     json(quoteRequest, 2 * jobNoteBytesMax),
     async ({ quotes, people }, { job, wishes: constraints = {}, times }): Reply<QuoteResponse> =>
-      (await people.whyNotInProject(job)) ?? quotes.ask(job, constraints, times),
+      (await people.checkMembership(job)) ?? quotes.request(job, constraints, times),
   ),
 
   /** Returns a cached quote from the last ten minutes. */
@@ -60,6 +60,6 @@ export const quoteEndpoints = [
     'GET /v1/quotes/:hash',
     { socket: 'user', browser: 'none' },
     noParams,
-    async ({ quotes }, { hash }): Reply<QuoteResponse> => quotes.kept(hash),
+    async ({ quotes }, { hash }): Reply<QuoteResponse> => quotes.cached(hash),
   ),
 ]

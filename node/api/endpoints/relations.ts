@@ -101,7 +101,7 @@ async function execute(
   { loop, watchers }: Pick<Services, 'loop' | 'watchers'>,
   params: RelationRequest,
 ): Reply<IssuedResponse> {
-  const response = await watchers.ask((request) =>
+  const response = await watchers.request((request) =>
     loop.push({ kind: 'operatorRequested', request, asked: params }),
   )
   if (response.kind !== 'spoken') return refusalOf(response)

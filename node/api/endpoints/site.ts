@@ -82,7 +82,7 @@ export const siteEndpoints = [
     'GET /v1/health',
     { socket: 'user', browser: 'admin' },
     noParams,
-    async ({ health }): Reply<HealthResponse> => ok(await health.look()),
+    async ({ health }): Reply<HealthResponse> => ok(await health.check()),
   ),
 
   /** Returns metrics in the Prometheus text format. */
@@ -281,7 +281,7 @@ export const siteEndpoints = [
     },
     json(record({ drain: integer({ min: 0, max: 1 }), reason: text({ bytesMax: 256 }) })),
     async ({ loop, watchers }, { drain, reason }): Reply<{ readonly detail: string }> => {
-      const response = await watchers.ask((request) =>
+      const response = await watchers.request((request) =>
         loop.push({ kind: 'drainRequested', request, drain: drain === 1, reason }),
       )
       return response.kind === 'done' ? ok({ detail: response.detail }) : refusalOf(response)
@@ -335,7 +335,7 @@ export const siteEndpoints = [
         row: { home, owner, job },
       } = found.value
       const tranches = found.value.tranches.map((tranche) => tranche.id)
-      const response = await watchers.ask((request) =>
+      const response = await watchers.request((request) =>
         loop.push({ kind: 'guestsEndRequested', request, tranches, reason }),
       )
       if (response.kind !== 'done') return refusalOf(response)
@@ -356,7 +356,7 @@ export const siteEndpoints = [
       const { self, loop, tables, watchers, network, networkKey } = node
       const secret = toHex(entropy.randomBytes(secretBytes))
       const expiresEpochMs = clock.now() + validSeconds * 1000
-      const response = await watchers.ask((request) =>
+      const response = await watchers.request((request) =>
         loop.push({
           kind: 'inviteRequested',
           request,

@@ -64,7 +64,7 @@ export const usersEndpoints = [
       if (verb !== 'account' || !isOwn || keys?.remove === undefined || keys.add !== undefined) {
         return refused('malformed', 'expected a request to revoke a key, signed by this browser')
       }
-      const response = await requests.ask({ site, note: params.note, args: {} }, false)
+      const response = await requests.request({ site, note: params.note, args: {} }, false)
       if (!response.ok) return response
       return response.value.kind === 'value'
         ? ok(response.value.value as AccountResponse)
@@ -132,7 +132,7 @@ export const usersEndpoints = [
     },
     json(record({ user, cancel: optional(integer({ min: 0, max: 1 })) })),
     async ({ people }, params): Reply<ForgetResponse> =>
-      people.forget(params.user, { cancels: params.cancel === 1 }),
+      people.remove(params.user, { cancels: params.cancel === 1 }),
   ),
 
   endpoint(

@@ -145,7 +145,7 @@ function unexpectedResponse(response: Answer): ApiRefused {
 }
 
 export async function snapshot({ watchers, loop }: Services): Reply<SnapshotResponse> {
-  const response = await watchers.askToIssue((request) =>
+  const response = await watchers.requestIssue((request) =>
     loop.push({ kind: 'snapshotRequested', request }),
   )
   if (response.kind !== 'snapshot') return unexpectedResponse(response)
@@ -177,7 +177,7 @@ export async function prune(
       retentionMs: retentionSeconds * 1_000,
       nowEpochMs: clock.now(),
     })
-    const response = await watchers.ask((request) =>
+    const response = await watchers.request((request) =>
       loop.push({ kind: 'pruneRequested', request, ...prunable }),
     )
     if (response.kind === 'done') return ok({ below: Number(response.detail) })

@@ -38,7 +38,7 @@ export interface BatchCommand {
    * Runs as the daemon's user even for another account's submission, because the command requires
    * operator privileges.
    */
-  readonly asNode?: true
+  readonly asDaemon?: true
 }
 
 /**
@@ -60,7 +60,7 @@ export interface BatchShell {
    *
    * @throws SchedulerFailure as `run` does, and also on a nonzero exit code
    */
-  ask(argv: readonly string[], signal: AbortSignal): Promise<string>
+  output(argv: readonly string[], signal: AbortSignal): Promise<string>
 }
 
 /**
@@ -156,7 +156,7 @@ export interface Target extends KnownJob {
    * `positions` includes every task that the control action applies to. Any other active tasks are
    * in other states.
    */
-  readonly allSuited?: true
+  readonly allApplicable?: true
 }
 
 export interface JobScript {
@@ -230,7 +230,7 @@ export interface SchedulerDialect {
    * @throws SchedulerFailure if accounting is set up but does not respond; no task is then
    * considered lost
    */
-  gone?(
+  queryAccounting?(
     shell: BatchShell,
     missing: readonly MissingJob[],
     signal: AbortSignal,
@@ -279,7 +279,7 @@ export interface SchedulerDialect {
    * Builds commands that clear conditions which, according to the rows, block the driver's tasks.
    * The engine ignores their failures and retries after the next query.
    */
-  mend?(rows: readonly BatchRow[]): readonly BatchCommand[]
+  repair?(rows: readonly BatchRow[]): readonly BatchCommand[]
 
   capacity(shell: BatchShell, signal: AbortSignal): Promise<Capacity>
   /** Default queue for submissions. Undefined if the scheduler selects the queue. */

@@ -82,7 +82,7 @@ export class BatchDriver implements Driver {
   #session: Session | undefined
   /** Dialects for the queues passed to `trackQueues`. */
   #named: readonly { readonly name: string; readonly dialect: SchedulerDialect }[] = []
-  readonly lookAt?: (queues: readonly string[]) => void
+  readonly trackQueues?: (queues: readonly string[]) => void
 
   /**
    * @param forQueue creates the same dialect with another default queue; omitted if the scheduler
@@ -94,7 +94,7 @@ export class BatchDriver implements Driver {
     forQueue?: (queue: string) => SchedulerDialect,
   ) {
     if (forQueue) {
-      this.lookAt = (queues) => {
+      this.trackQueues = (queues) => {
         this.#named = queues.map((name) => ({ name, dialect: forQueue(name) }))
       }
     }
@@ -292,10 +292,10 @@ export class BatchDriver implements Driver {
       ([position, { phase }]) => !isAlive(phase) || positions.includes(position),
     )
     const target = targetOf(tranche, jobId, all ? 'all' : positions)
-    const allSuited = [...rowsByPosition].every(
+    const allApplicable = [...rowsByPosition].every(
       ([position, { phase }]) => !appliesToPhase(action, phase) || positions.includes(position),
     )
-    const selected: Target = allSuited ? { ...target, allSuited } : target
+    const selected: Target = allApplicable ? { ...target, allApplicable } : target
     for (const command of this.#dialect.control(action, selected)) {
       const result = await this.#shell.run({ ...command, account }, signal)
       const rejection = this.#dialect.readControlled(action, result)

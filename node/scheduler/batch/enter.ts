@@ -39,9 +39,9 @@ export async function enterBatchTask(
   const at = { jobId, position, directory }
   const { account } = submission
   // The scheduler may show a job only to its owner.
-  const outputAsOwner: BatchShell['ask'] = async (argv, stop) =>
+  const outputAsOwner: BatchShell['output'] = async (argv, stop) =>
     requireSuccess(argv[0] ?? '', await shell.run({ argv, account }, stop))
-  const [program = '', ...args] = await dialect.enter({ ...shell, ask: outputAsOwner }, at, signal)
+  const [program = '', ...args] = await dialect.enter({ ...shell, output: outputAsOwner }, at, signal)
   const own = renamedVariables(taskEnvironment(submission, task.taskIndex))
   return ok({
     prefix: [

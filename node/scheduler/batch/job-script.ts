@@ -75,7 +75,7 @@ export interface ScriptDialect {
    * The scheduler suspends jobs in favor of local jobs and extends their time limit accordingly.
    * The script therefore counts only the time during which the task ran.
    */
-  readonly standsBack?: true
+  readonly suspendsForLocalJobs?: true
   /**
    * The scheduler may kill a job's processes one at a time, the script last. It reports the kill
    * only if the script has not exited first.
@@ -107,7 +107,7 @@ export function batchScript(
   const { tag, resources } = submission
   const shared = dialect.reaches === 'group'
   const reserved = dialect.reservedCodes?.join(' | ')
-  const timed = dialect.standsBack ? '0' : '$walltime'
+  const timed = dialect.suspendsForLocalJobs ? '0' : '$walltime'
   return `#!/bin/sh
 # gridnode tranche ${tag}
 ${unblockSigchld}
@@ -153,7 +153,7 @@ ${exports(submission)}
   export GRIDNODE_TASK_ID
 }
 ${dialect.memoryGroup === undefined ? '' : memoryMeasurement(dialect.memoryGroup)}
-${dialect.standsBack ? suspendableWalltime : ''}
+${dialect.suspendsForLocalJobs ? suspendableWalltime : ''}
 run() {
   cd "$directory" || return
   read -r up idle </proc/uptime
@@ -167,7 +167,7 @@ run() {
   ${shared ? '' : '[ -n "$limit" ] || '}own_group
   ${dialect.signals === 'looked' ? 'echo "$placed $child" >"$job_base.now"' : ''}
   ${
-    dialect.standsBack
+    dialect.suspendsForLocalJobs
       ? `keeper=
   [ -z "$limit" ] || { keep_walltime "$child" </dev/null >/dev/null 2>&1 & keeper=$!; }`
       : ''
@@ -176,7 +176,7 @@ run() {
   # A signal may have arrived before the child was started.
   [ ! -f "$base.signal" ] || pass
   ${awaitChild}
-  ${dialect.standsBack ? '[ -z "$keeper" ] || kill -s KILL "$keeper" 2>/dev/null' : ''}
+  ${dialect.suspendsForLocalJobs ? '[ -z "$keeper" ] || kill -s KILL "$keeper" 2>/dev/null' : ''}
   read -r down idle </proc/uptime
   elapsed=$((\${down%.*}\${down#*.} - \${up%.*}\${up#*.}))
   ended=$how

@@ -46,7 +46,7 @@ export async function poll(
       if ([...rowsByPosition.values()].some(({ phase }) => phase === 'stuck'))
         stuck.set(tranche, rowsByPosition)
     }
-    for (const command of dialect.mend?.(rows) ?? []) await shell.run(command, signal)
+    for (const command of dialect.repair?.(rows) ?? []) await shell.run(command, signal)
     if (stuck.size > 0) await cancelStuck(scheduler, session, stuck, signal)
     await updateMissing(scheduler, session, signal)
   }
@@ -185,7 +185,7 @@ async function updateMissing(
       if (row) updateFromAccounting(task, row)
       if (!isMissing(task)) found++
       else if (response.rows) task.unknownEpochMs = response.askedEpochMs
-      else task.unheardEpochMs = clock.now()
+      else task.accountingFailedEpochMs = clock.now()
     }
     await lockUnstarted(scheduler, tranche, checked, signal)
   }
@@ -209,7 +209,7 @@ async function queryAccounting(
   const askedEpochMs = clock.now()
   const signal = AbortSignal.any([stopping.signal, clock.deadline(accountingTimeoutMs)])
   try {
-    return { askedEpochMs, rows: (await dialect.gone?.(shell, jobs, signal)) ?? [] }
+    return { askedEpochMs, rows: (await dialect.queryAccounting?.(shell, jobs, signal)) ?? [] }
   } catch (cause) {
     // The accounting command is not installed, so there is no accounting.
     const isNone = cause instanceof SchedulerFailure && cause.code === 'missing'

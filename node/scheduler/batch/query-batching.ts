@@ -78,5 +78,5 @@ export function memoizingShell(shell: BatchShell): BatchShell {
       return result
     }
   }
-  return { ...shell, run: once(shell.run.bind(shell)), ask: once(shell.ask.bind(shell)) }
+  return { ...shell, run: once(shell.run.bind(shell)), output: once(shell.output.bind(shell)) }
 }

@@ -39,7 +39,7 @@ export function batchShell(
     },
     async run(command, signal) {
       const [program = '', ...args] = command.argv
-      const account = command.asNode ? undefined : command.account
+      const account = command.asDaemon ? undefined : command.account
       const accountVariables = account
         ? { HOME: account.home, USER: account.name, LOGNAME: account.name, SHELL: '/bin/sh' }
         : {}
@@ -53,7 +53,7 @@ export function batchShell(
         outputBytesMax,
       })
     },
-    async ask(argv, signal) {
+    async output(argv, signal) {
       return requireSuccess(argv[0] ?? '', await shell.run({ argv }, signal))
     },
   }

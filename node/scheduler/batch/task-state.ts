@@ -33,7 +33,7 @@ export interface BatchTask {
   /** Last time that accounting responded without the task's outcome; 0 if never. */
   unknownEpochMs: number
   /** Last time that accounting failed to respond; 0 if never. */
-  unheardEpochMs: number
+  accountingFailedEpochMs: number
   /** Position of the job that runs or will run the task; see job-of-task.ts. */
   jobPosition: number
   /** CPU time that the job had used before this task. Undefined if this is its first task. */
@@ -68,7 +68,7 @@ export function batchTasks(submission: Submission): BatchTask[] {
     stuck: undefined,
     missingSinceEpochMs: undefined,
     unknownEpochMs: 0,
-    unheardEpochMs: 0,
+    accountingFailedEpochMs: 0,
     jobPosition: position,
     cpuMsBefore: undefined,
     isHeld: false,
@@ -344,7 +344,7 @@ function statusWithoutRow(task: BatchTask, walltimeSeconds: number): TaskStatus 
   const begunEpochMs = Math.min(startedEpochMs ?? 0, task.missingSinceEpochMs)
   const expiredEpochMs = Math.max(task.missingSinceEpochMs, begunEpochMs + walltimeSeconds * 1_000)
   // After an outage, accounting may still receive records of the intervening period.
-  const overEpochMs = Math.max(expiredEpochMs, task.unheardEpochMs) + lostGraceMs
+  const overEpochMs = Math.max(expiredEpochMs, task.accountingFailedEpochMs) + lostGraceMs
   if (task.unknownEpochMs < overEpochMs && now < expiredEpochMs + accountingOutageMsMax) {
     return startedEpochMs === undefined ? task.status : running(task, startedEpochMs, false)
   }

@@ -159,7 +159,7 @@ export class EmbeddedDriver implements Driver {
     this.#session = session
     session.launcher.starter.warm()
     this.#recover(session)
-    session.launcher.groups?.keep(new Set([...taskQueue.running].map(groupOf)))
+    session.launcher.groups?.removeExcept(new Set([...taskQueue.running].map(groupOf)))
     this.#dispatchSoon(session)
   }
 
@@ -361,7 +361,7 @@ export class EmbeddedDriver implements Driver {
       setRunning(session.taskQueue, task, found.pid, found.startedEpochMs)
       session.watch.add(task.base)
       const elapsedMs = clock.now() - found.startedEpochMs
-      session.launcher.starter.keep(limitsOf(session.launcher, task, elapsedMs))
+      session.launcher.starter.adopt(limitsOf(session.launcher, task, elapsedMs))
       this.#sampleRegularly(session)
     } else {
       truncateOutput(task.directory, this.#outputBytesMax, task.cut)
@@ -384,10 +384,10 @@ export class EmbeddedDriver implements Driver {
     const {
       forgotten,
       unfinished,
-      orders,
+      startRequests,
       submission: { tag },
     } = tranche
-    if (this.#session !== session || !forgotten || unfinished > 0 || orders > 0) return false
+    if (this.#session !== session || !forgotten || unfinished > 0 || startRequests > 0) return false
     session.taskQueue.tranches.delete(tag)
     session.store.remove(tag)
     for (const { base } of tranche.tasks.values()) {

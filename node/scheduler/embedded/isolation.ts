@@ -44,11 +44,11 @@ export interface OpenIsolation {
  */
 export async function openIsolation(config: IsolationConfig): Promise<OpenIsolation> {
   const { limits, stateDirectory } = config
-  const { sandbox, fault } = await openSandbox(config.sandbox)
+  const { sandbox, error } = await openSandbox(config.sandbox)
   const groups = openMemoryGroups(limits?.processesMax)
   const report: Isolation = {
     sandbox: sandbox ? 'bubblewrap' : 'none',
-    ...(fault !== undefined && { sandboxFault: fault }),
+    ...(error !== undefined && { sandboxFault: error }),
     memoryKeptBy: groups ? 'cgroups' : 'sampling',
     connected: sandbox?.network ?? true,
   }

@@ -66,7 +66,7 @@ export function launch(launcher: Launcher, task: Task): void {
         ? resolveProgram(command, own['PATH'] ?? launcher.environment['PATH'])
         : command,
   } as const
-  task.tranche.orders++
+  task.tranche.startRequests++
   starter.start({
     pool: poolOf(launcher, task, wrapper),
     input: firstTask(settings, supervised(task)),
@@ -75,7 +75,7 @@ export function launch(launcher: Launcher, task: Task): void {
       if (task.status.kind === 'running') task.pid ??= pid
     },
     onExit() {
-      task.tranche.orders--
+      task.tranche.startRequests--
       launcher.onExit(task)
     },
   })
@@ -115,7 +115,7 @@ function offer(launcher: Launcher, task: Task): void {
   const { taskQueue, ahead } = launcher
   prepareTask(launcher, task)
   ahead.add(task)
-  task.tranche.orders++
+  task.tranche.startRequests++
   task.handle = launcher.starter.offer({
     pool: poolOf(launcher, task, wrapperOf(launcher, task)),
     input: nextTask(supervised(task)),
@@ -128,7 +128,7 @@ function offer(launcher: Launcher, task: Task): void {
     },
     onExit() {
       ahead.delete(task)
-      task.tranche.orders--
+      task.tranche.startRequests--
       launcher.onExit(task)
     },
   })
@@ -143,7 +143,7 @@ export async function recall({ ahead }: Launcher, task: Task): Promise<void> {
   const { handle } = task
   await handle?.withdraw()
   if (!ahead.delete(task)) return
-  task.tranche.orders--
+  task.tranche.startRequests--
   if (task.handle === handle) task.handle = undefined
 }
 

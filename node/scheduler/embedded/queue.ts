@@ -37,7 +37,7 @@ export interface Tranche {
   forgotten: boolean
   unfinished: number
   /** Number of outstanding start requests that a supervisor may still execute. */
-  orders: number
+  startRequests: number
 }
 
 export interface TaskQueue {
@@ -91,7 +91,7 @@ export function addTranche(
     queued: new Set(),
     forgotten,
     unfinished,
-    orders: 0,
+    startRequests: 0,
   }
   taskQueue.last = tranche
   for (const { taskIndex, directory } of submission.tasks) {

@@ -36,7 +36,7 @@ export function sampleRunning(
   halt: (task: Task) => void,
 ): void {
   const known = [...running].filter((task) => {
-    const seen = groups?.look(groupOf(task))
+    const seen = groups?.status(groupOf(task))
     // The kernel has killed one process, and the others might wait for it indefinitely.
     if (seen === 'killed') halt(task)
     return seen === undefined && task.pid !== undefined

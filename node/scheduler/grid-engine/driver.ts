@@ -121,7 +121,7 @@ export function gridEngineDialect(config: GridEngineConfig): SchedulerDialect {
       checkRequest(submission, config) ?? checkNodeLimits(submission, capacity, config.queue),
     query: ({ users }) => ({ argv: ['qstat', '-xml', '-s', 'prs', '-u', users.join(',')] }),
     readRows: (result) => requireParsed('qstat', result, parseJobs),
-    async gone(shell, _missing, signal) {
+    async queryAccounting(shell, _missing, signal) {
       // Query all gridnode jobs with one command: -j accepts a pattern, but not a list of IDs.
       const result = await shell.run({ argv: ['qacct', '-d', '30', '-j', 'gn-*'] }, signal)
       return result.code === 0 ? parseAccounting(result.stdout) : []

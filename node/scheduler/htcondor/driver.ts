@@ -71,7 +71,7 @@ export function htcondorDialect(config: HtcondorConfig): SchedulerDialect {
       identity: ['position=$1', 'job=$2'],
       signals: 'looked',
       reaches: 'all',
-      standsBack: true,
+      suspendsForLocalJobs: true,
     },
     scriptFile: true,
     submit: (submission, script) => ({
@@ -105,7 +105,7 @@ export function htcondorDialect(config: HtcondorConfig): SchedulerDialect {
       if (!rows) throw unreadable('condor_q', text)
       return rows
     },
-    async gone(shell, missing, signal) {
+    async queryAccounting(shell, missing, signal) {
       const clusters = [...new Set(missing.map(({ jobId }) => jobId))]
       const argv = ['condor_history', ...clusters, '-attributes', jobAttributes, '-json']
       const result = await shell.run({ argv }, signal)
@@ -128,15 +128,15 @@ export function htcondorDialect(config: HtcondorConfig): SchedulerDialect {
     async capacity(shell, signal) {
       // Probe the schedd directly, because the collector still lists it for 15 minutes after it
       // goes down.
-      await shell.ask(
+      await shell.output(
         ['condor_q', '-allusers', '-limit', '1', '-attributes', 'ClusterId', '-json'],
         signal,
       )
-      const slots = await shell.ask(
+      const slots = await shell.output(
         ['condor_status', '-attributes', slotAttributes, '-json'],
         signal,
       )
-      const schedds = await shell.ask(
+      const schedds = await shell.output(
         ['condor_status', '-schedd', '-attributes', 'Name,TotalIdleJobs,TotalRunningJobs', '-json'],
         signal,
       )

@@ -91,7 +91,7 @@ export function lsfDialect(config: LsfConfig): SchedulerDialect {
       ],
       signals: 'looked',
       reaches: 'all',
-      standsBack: true,
+      suspendsForLocalJobs: true,
     },
     scriptFile: true,
     submit: (submission, script) => ({
@@ -121,7 +121,7 @@ export function lsfDialect(config: LsfConfig): SchedulerDialect {
       if (!rows) throw unreadable('bjobs', result.stdout)
       return rows
     },
-    async gone(shell, missing, signal) {
+    async queryAccounting(shell, missing, signal) {
       const ids = missing.flatMap((job) => operands({ ...job, resources: placeholderResources }))
       const argv = ['bacct', '-l', '-UF', '-u', 'all', ...ids]
       const result = await shell.run({ argv }, signal)
@@ -137,13 +137,13 @@ export function lsfDialect(config: LsfConfig): SchedulerDialect {
     async capacity(shell, signal) {
       const fields = config.gpus === true ? `${hostFields} ${hostGpuFields}` : hostFields
       // Without -X, a condensed host group is reported as a single host.
-      const hostText = await shell.ask(['bhosts', '-X', '-o', fields, '-json'], signal)
+      const hostText = await shell.output(['bhosts', '-X', '-o', fields, '-json'], signal)
       const hosts = parseHosts(hostText)
       if (!hosts) throw unreadable('bhosts', hostText)
-      const queueText = await shell.ask(['bqueues', '-l'], signal)
+      const queueText = await shell.output(['bqueues', '-l'], signal)
       const queues = parseQueues(queueText)
       if (!queues) throw unreadable('bqueues', queueText)
-      const memory = parseMemory(await shell.ask(['lshosts', '-w'], signal))
+      const memory = parseMemory(await shell.output(['lshosts', '-w'], signal))
       const names = config.licences ?? []
       const shared =
         names.length === 0 ? new Map<string, number>() : await sharedResources(shell, signal)

@@ -89,7 +89,7 @@ export function pbsDialect(config: PbsConfig): SchedulerDialect {
       identity: ['position=${PBS_ARRAY_INDEX:-0}', 'job=${PBS_JOBID%%[!0-9]*}'],
       signals: 'looked',
       reaches: 'all',
-      standsBack: true,
+      suspendsForLocalJobs: true,
     },
     submit: (submission, script) => ({
       argv: ['qsub', ...submitArguments(submission, config)],
@@ -99,7 +99,7 @@ export function pbsDialect(config: PbsConfig): SchedulerDialect {
       argv: ['qstat', ...(history ? ['-x'] : []), ...statusArguments, ...jobs.map(idOf)],
     }),
     readRows,
-    async gone(shell, missing, signal) {
+    async queryAccounting(shell, missing, signal) {
       const argv = ['qstat', '-x', ...statusArguments, ...missing.map(idOf)]
       const result = await shell.run({ argv }, signal)
       return /not configured to maintain/i.test(result.stderr) ? [] : readRows(result)
@@ -176,7 +176,7 @@ export function pbsCommon(
     refuse: (submission, capacity) => checkNodeLimits(submission, capacity, config.queue),
     async find(shell, { tag, users }, signal) {
       const argv = ['qselect', '-u', users.join(','), '-N', jobNameOf(tag)]
-      const text = await shell.ask(argv, signal)
+      const text = await shell.output(argv, signal)
       const numbers = new Set(text.split('\n').flatMap((line) => parseId(line)?.number ?? []))
       return [...numbers].toSorted((a, b) => Number(a) - Number(b))
     },
@@ -323,7 +323,7 @@ export function isOver(stderr: string): boolean {
 function controlCommands(action: ControlAction, target: Target): BatchCommand[] {
   // Arrays are held and released as a unit, and running subjobs continue. PBS rejects holds on
   // individual subjobs.
-  const held = target.allSuited ? [idOf(target)] : operands(target)
+  const held = target.allApplicable ? [idOf(target)] : operands(target)
   switch (action.kind) {
     case 'hold':
       return [{ argv: ['qhold', '-h', 'u', ...held] }]
@@ -358,7 +358,7 @@ async function section(
   name: string,
   signal: AbortSignal,
 ): Promise<PbsJob[]> {
-  const text = await shell.ask(argv, signal)
+  const text = await shell.output(argv, signal)
   const found = parsePbsJson(text, name)
   if (!found) throw unreadable(argv[0] ?? '', text)
   return found
@@ -375,7 +375,7 @@ export function pbsCapacity(
     usable.reduce((total, node) => total + of(node), 0)
   const reasons = queueReasons('PBS', only, queues)
   const named = queues.find((queue) => queue.name === only)
-  if (named?.isBehind) reasons.push(`PBS queue ${only} accepts jobs only from a routing queue`)
+  if (named?.fromRouteOnly) reasons.push(`PBS queue ${only} accepts jobs only from a routing queue`)
   if (named?.usable && executionQueues(named, queues).length === 0) {
     reasons.push(`PBS queue ${only} does not route to any usable execution queue`)
   }
@@ -393,7 +393,7 @@ export function pbsCapacity(
     tasksRunning: new Set(nodes.flatMap((node) => node.jobs)).size,
     queues: queues
       .filter(
-        (queue) => queue.usable && !queue.isBehind && (only === undefined || queue.name === only),
+        (queue) => queue.usable && !queue.fromRouteOnly && (only === undefined || queue.name === only),
       )
       .map((queue) => queueCapacity(queue, nodes, queues)),
   }

@@ -348,7 +348,7 @@ export interface PbsQueue {
   /** Destinations of a routing queue. Undefined for an execution queue. */
   readonly routes: readonly string[] | undefined
   /** The queue accepts jobs only from a routing queue. */
-  readonly isBehind: boolean
+  readonly fromRouteOnly: boolean
 }
 
 /** No limit is represented as 366 days. */
@@ -373,7 +373,7 @@ export function pbsQueues(queues: readonly PbsJob[]): PbsQueue[] {
       name: id,
       usable: isTrue('enabled') && isTrue('started'),
       routes: isRoute ? routes : undefined,
-      isBehind: /^true$/i.test(textAt(attributes, 'from_route_only') ?? ''),
+      fromRouteOnly: /^true$/i.test(textAt(attributes, 'from_route_only') ?? ''),
       walltimeSecondsMax: parseSeconds(maxOf('walltime') ?? '') ?? unlimitedSeconds,
       coresMax: Number(maxOf('ncpus') ?? Infinity),
       queued: count('Queued') + count('Held') + count('Waiting'),

@@ -93,11 +93,11 @@ export function torqueDialect(config: PbsConfig): SchedulerDialect {
         ? undefined
         : common.readControlled(action, result),
     async capacity(shell, signal) {
-      const text = await shell.ask(['pbsnodes', '-x'], signal)
+      const text = await shell.output(['pbsnodes', '-x'], signal)
       const nodes = torqueNodes(text)
       if (!nodes) throw unreadable('pbsnodes', text)
-      const queues = torqueQueues(await shell.ask(['qstat', '-Q', '-f'], signal))
-      const server = await shell.ask(['qstat', '-B', '-f'], signal)
+      const queues = torqueQueues(await shell.output(['qstat', '-Q', '-f'], signal))
+      const server = await shell.output(['qstat', '-B', '-f'], signal)
       instantiatesAll = supportsIdleLimit(server)
       const byDefault = /^ {4}default_queue = (\S+)$/m.exec(server)?.[1]
       const queue = config.queue ?? defaultQueue(byDefault, config.extraArguments)

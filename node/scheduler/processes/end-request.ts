@@ -13,7 +13,7 @@ import { sendSignal } from './process-table.ts'
 import { membersOf, type Member } from './task-processes.ts'
 
 export interface TerminationPlan {
-  /** Processes to send SIGTERM to. */ readonly ask: readonly number[]
+  /** Processes to send SIGTERM to. */ readonly terminate: readonly number[]
   /** Processes to stop, because they wait for processes that were signaled. */
   readonly stop: readonly number[]
   /** Processes to keep running, because they cooperate with processes that were signaled. */
@@ -61,16 +61,16 @@ export function planTermination(members: readonly Member[]): TerminationPlan {
     saving.set(parent, (saving.get(parent) ?? 0) + count)
   }
   const known = new Set(members.map(({ pid }) => pid))
-  const ask: number[] = []
+  const terminate: number[] = []
   const stop: number[] = []
   const leave: number[] = []
   for (const { pid, parent } of members) {
     const around = known.has(parent) ? (saving.get(parent) ?? 0) - Number(savers.has(parent)) : all
-    if (savers.has(pid) || around === 0) ask.push(pid)
+    if (savers.has(pid) || around === 0) terminate.push(pid)
     else if ((saving.get(pid) ?? 0) > 0) stop.push(pid)
     else leave.push(pid)
   }
-  return { ask, stop, leave }
+  return { terminate, stop, leave }
 }
 
 /**
@@ -98,16 +98,16 @@ export function openTermination(): TerminationStep {
       if (!seen.has(pid) && (signaled.has(parent) || helpers.has(parent))) helpers.add(pid)
       seen.add(pid)
     }
-    const { ask, stop, leave } = planTermination(members.filter(({ pid }) => !helpers.has(pid)))
+    const { terminate, stop, leave } = planTermination(members.filter(({ pid }) => !helpers.has(pid)))
     for (const pid of stop) sendSignal(pid, 'SIGSTOP')
     // The task may be suspended.
     for (const pid of leave) sendSignal(pid, 'SIGCONT')
     // A process that cooperated with an exited program may exit on its own, as `tee` does.
-    isDue = ask.some((pid) => waiting.has(pid))
+    isDue = terminate.some((pid) => waiting.has(pid))
     waiting = new Set([...stop, ...leave])
     if (isDue) return true
     let hasSignaled = false
-    for (const pid of ask) {
+    for (const pid of terminate) {
       const command = commandOf(pid)
       if (signaled.has(pid) && (isLate || signaled.get(pid) === command)) continue
       signaled.set(pid, command)

@@ -31,14 +31,14 @@ export interface MemoryGroups {
    * Returns 'killed' if the kernel has killed processes in the cgroup, or undefined if the cgroup
    * does not exist.
    */
-  look(name: string): 'within' | 'killed' | undefined
+  status(name: string): 'within' | 'killed' | undefined
   /**
    * Removes a cgroup and kills its remaining processes. Returns its peak memory usage, if the
    * kernel reports it.
    */
   remove(name: string): number | undefined
   /** Removes the cgroups of a previous daemon process, except `names`. */
-  keep(names: ReadonlySet<string>): void
+  removeExcept(names: ReadonlySet<string>): void
 }
 
 export const ownGroupName = 'gridnode-node'
@@ -87,7 +87,7 @@ export function openMemoryGroups(processesMax?: number): MemoryGroups | undefine
   const groups = memoryGroups(directory, version, counts ? processesMax : undefined)
   const probe = 'gridnode-probe'
   groups.add(probe, 2 ** 30)
-  const works = groups.look(probe) !== undefined
+  const works = groups.status(probe) !== undefined
   groups.remove(probe)
   return works ? groups : undefined
 }
@@ -151,7 +151,7 @@ function memoryGroups(
         empty(name)
       }
     },
-    look(name) {
+    status(name) {
       const text = read(name, events)
       if (text === undefined) return undefined
       return /^oom_kill [1-9]/m.test(text) ? 'killed' : 'within'
@@ -162,7 +162,7 @@ function memoryGroups(
       const files = /^(?:total_cache|file) (\d+)$/m.exec(now)?.[1] ?? '0'
       return peakText === undefined ? undefined : peakOfTask(Number(peakText), Number(files))
     },
-    keep(names) {
+    removeExcept(names) {
       for (const entry of readdirSync(directory, { withFileTypes: true })) {
         const { name } = entry
         if (entry.isDirectory() && name !== ownGroupName && !names.has(name)) empty(name)

@@ -106,7 +106,7 @@ const shielded = ['TERM']
 export interface OpenedSandbox {
   readonly sandbox?: SandboxOptions
   /** With `auto`: the reason why bubblewrap does not work although it is installed. */
-  readonly fault?: string
+  readonly error?: string
 }
 
 /**
@@ -123,7 +123,7 @@ export async function openSandbox(
   if (opened.sandbox || config.kind === 'auto') return opened
   throw new SchedulerFailure(
     'missing',
-    `cannot use the sandbox: ${opened.fault ?? 'bwrap is not in the PATH'}; install ` +
+    `cannot use the sandbox: ${opened.error ?? 'bwrap is not in the PATH'}; install ` +
       'bubblewrap, or set scheduler.sandbox = "none"',
   )
 }
@@ -131,13 +131,13 @@ export async function openSandbox(
 /** Tests the sandbox by running a command with the same options as a task. */
 async function probe(options: SandboxOptions): Promise<OpenedSandbox> {
   const empty = [...bubblewrapArguments(options, {}), ...initArguments]
-  const fault = await commandError([...empty, 'true'])
-  if (fault !== undefined) return { fault }
+  const error = await commandError([...empty, 'true'])
+  if (error !== undefined) return { error }
   for (const restore of restoringArguments(shielded)) {
     const works = (await commandError([...empty, ...restore, 'true'])) === undefined
     if (works) return { sandbox: { ...options, restore } }
   }
-  return { fault: noRestoreToolMessage }
+  return { error: noRestoreToolMessage }
 }
 
 async function commandError(argv: readonly string[]): Promise<string | undefined> {

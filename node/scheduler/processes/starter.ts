@@ -109,7 +109,7 @@ export interface Starter {
   /** Offers work to the next supervisor of the pool that becomes free. */
   offer(work: WatchedWork): Handle
   /** Enforces the limits of a task whose supervisor was started by a previous starter. */
-  keep(limits: Limits): void
+  adopt(limits: Limits): void
   /** Terminates a supervised task, regardless of which process started the supervisor. */
   halt(task: Pick<Limits, 'base' | 'graceMs'>, reason: HaltReason): void
   /**
@@ -231,7 +231,7 @@ export function openStarter({
     },
     start: (work) => void watch('start', work),
     offer: (work) => watch('offer', work),
-    keep: (limits) => send({ id: ++last, kind: 'keep', ...limits }),
+    adopt: (limits) => send({ id: ++last, kind: 'keep', ...limits }),
     halt: ({ base, graceMs }, reason) => send({ id: ++last, kind: 'halt', base, graceMs, reason }),
     async run(argv, options) {
       const program = argv[0] ?? ''

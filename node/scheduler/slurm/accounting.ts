@@ -26,11 +26,11 @@ export async function querySlurmAccounting(
   signal: AbortSignal,
 ): Promise<readonly BatchRow[]> {
   const tags = new Set(missing.map(({ tag }) => tag))
-  const settings = await shell.ask(['scontrol', 'show', 'config'], signal)
+  const settings = await shell.output(['scontrol', 'show', 'config'], signal)
   if (!/^AccountingStorageType\s*=\s*accounting_storage\/slurmdbd/m.test(settings)) {
     return parseCompletions(await completionLog(settings), tags)
   }
-  const text = await shell.ask(['sacct', ...accountingArguments(missing)], signal)
+  const text = await shell.output(['sacct', ...accountingArguments(missing)], signal)
   const rows = parseAccounting(text, tags)
   if (rows.length > 0) return rows
   // Every submission leaves a row. sacct prints nothing if slurmdbd cannot query its database.

@@ -136,7 +136,7 @@ export const slurmScript: ScriptDialect = {
   signals: 'sent',
   reaches: 'all',
   memoryGroup: '$job_cgroup',
-  standsBack: true,
+  suspendsForLocalJobs: true,
   killsScriptLast: true,
 }
 

@@ -89,7 +89,7 @@ export function slurmDialect(config: SlurmConfig): SchedulerDialect {
       if (!rows) throw unreadable('squeue', text)
       return config.memoryEnforced ? rows.map(overMemory) : rows
     },
-    async gone(shell, missing, signal) {
+    async queryAccounting(shell, missing, signal) {
       const rows = await querySlurmAccounting(shell, missing, signal)
       return config.memoryEnforced ? rows.map(overMemory) : rows
     },
@@ -104,7 +104,7 @@ export function slurmDialect(config: SlurmConfig): SchedulerDialect {
     async enter(shell, { jobId, position, directory }, signal) {
       // srun finds an array task only by the task's own job ID.
       const named = position === undefined ? jobId : `${jobId}_${position}`
-      const own = await shell.ask(['squeue', '--all', '-h', '-j', named, '-o', '%A'], signal)
+      const own = await shell.output(['squeue', '--all', '-h', '-j', named, '-o', '%A'], signal)
       return [
         'srun',
         `--jobid=${own.trim()}`,
@@ -133,13 +133,13 @@ export function slurmDialect(config: SlurmConfig): SchedulerDialect {
         'the tasks individually'
       return { reason: 'tooLarge', words }
     },
-    mend: (rows) =>
+    repair: (rows) =>
       startAgainArguments(rows, clock.now()).map((args) => ({ argv: ['scontrol', ...args] })),
     async capacity(shell, signal) {
       const [text, counts, licenses] = await Promise.all([
-        shell.ask(['sinfo', ...nodesArguments()], signal),
-        shell.ask(['squeue', ...countsArguments(partition)], signal),
-        shell.ask(['scontrol', '-o', 'show', 'licenses'], signal),
+        shell.output(['sinfo', ...nodesArguments()], signal),
+        shell.output(['squeue', ...countsArguments(partition)], signal),
+        shell.output(['scontrol', '-o', 'show', 'licenses'], signal),
       ])
       const nodes = parseNodes(text, partition)
       if (!nodes) throw unreadable('sinfo', text)

@@ -68,10 +68,10 @@ interface DraftContext {
 }
 
 export function readDraft(draft: Draft, context: DraftContext): DraftResponse {
-  const { said: given, wrong: unparsed } = readOptions(draft)
+  const { overrides: given, wrong: unparsed } = readOptions(draft)
   const asks = promptsOf(draft.script)
   const optionErrors = { ...promptErrors(asks, draft.options), ...unparsed }
-  const requested = { said: given, ...(context.node && { node: context.node }) }
+  const requested = { overrides: given, ...(context.node && { node: context.node }) }
   const read = readDirectives(draft.script, requested)
   const directives = read.ok ? read.value : read.refusal.understood
   const faults = read.ok ? [] : read.refusal.faults.map(draftFault)
@@ -128,7 +128,7 @@ function draftFault(fault: DirectiveError & Partial<OverridableError>): DraftFau
 }
 
 function readOptions({ options }: Draft): {
-  readonly said: JobOptions
+  readonly overrides: JobOptions
   readonly wrong: Readonly<Record<string, string>>
 } {
   const found: JobOptions[] = []
@@ -139,7 +139,7 @@ function readOptions({ options }: Draft): {
     else if (read.ok) found.push(read.value)
     else optionErrors[name] = read.refusal.detail
   }
-  return { said: joinJobOptions(found), wrong: optionErrors }
+  return { overrides: joinJobOptions(found), wrong: optionErrors }
 }
 
 function jobOf(

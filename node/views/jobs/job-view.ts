@@ -66,7 +66,7 @@ function firstTasks(tables: Tables, id: JobId): HomeTask[] {
   if (!index) return tasksOf(tables, id)
   const { done, cancelled, failed } = index.countsOf(id).states
   const [bad, active]: [HomeTask[], HomeTask[]] = [[], []]
-  for (const number of Uint32Array.from(index.tellingOf(id)).sort()) {
+  for (const number of Uint32Array.from(index.failedOrActiveOf(id)).sort()) {
     const task = get(tables, 'homeTasks', taskKey(id, number))!
     if (task.state === 'failed') bad.push(task)
     else if (active.length < taskRowsMax) active.push(task)

@@ -40,7 +40,7 @@ interface Entry {
   /** Undefined if no task has failed; NaN if the value must be recomputed. */
   firstFailed: number | undefined
   /** Numbers of the tasks that have failed or are at a host. */
-  readonly telling: Set<number>
+  readonly failedOrActive: Set<number>
   /** Its peak is NaN if it must be recomputed. */
   used: Used
 }
@@ -51,7 +51,7 @@ export interface Overview {
   writing(writes: readonly Write[]): void
   countsOf(job: JobId): JobCounts
   /** Returns the numbers of the tasks that have failed or are still at a host, unordered. */
-  tellingOf(job: JobId): ReadonlySet<number>
+  failedOrActiveOf(job: JobId): ReadonlySet<number>
   usedOf(job: JobId): Used
   /** Returns job ids, newest first and by id within the same time. */
   newestFirst(): Iterable<JobId>
@@ -143,7 +143,7 @@ export function openOverview(tables: Tables, own: string): Overview {
           records: 0,
           states: noTasks(),
           firstFailed: undefined,
-          telling: new Set(),
+          failedOrActive: new Set(),
           used: nothingUsed,
         }),
       )
@@ -155,8 +155,8 @@ export function openOverview(tables: Tables, own: string): Overview {
     const entry = entryOf(task.job)
     entry.states[task.state] += by
     entry.records += by
-    if (by === -1) entry.telling.delete(task.task)
-    else if (isFailedOrActive(task)) entry.telling.add(task.task)
+    if (by === -1) entry.failedOrActive.delete(task.task)
+    else if (isFailedOrActive(task)) entry.failedOrActive.add(task.task)
     const shown = activeState(task)
     if (shown) {
       const key = `${shown}/${task.host === own ? 'home' : 'away'}`
@@ -223,7 +223,7 @@ export function openOverview(tables: Tables, own: string): Overview {
     if (entry.firstFailed === undefined) return undefined
     if (Number.isNaN(entry.firstFailed)) {
       entry.firstFailed = Infinity
-      for (const task of entry.telling) {
+      for (const task of entry.failedOrActive) {
         if (task > entry.firstFailed) continue
         const { state } = get(tables, 'homeTasks', taskKey(job, task))!
         if (state === 'failed') entry.firstFailed = task
@@ -241,7 +241,7 @@ export function openOverview(tables: Tables, own: string): Overview {
         ? { states: entry.states, failed: firstFailed(job, entry) }
         : { states: noTasks(), failed: undefined }
     },
-    tellingOf: (job) => entries.get(job)?.telling ?? new Set(),
+    failedOrActiveOf: (job) => entries.get(job)?.failedOrActive ?? new Set(),
     usedOf(job) {
       const entry = entries.get(job)
       if (entry && Number.isNaN(entry.used.memoryBytesPeak)) entry.used = usedBy(tasksOf(job))

@@ -36,7 +36,7 @@ export function taskMap(tables: Tables, job: Job, fieldsMax: number): TaskMap {
     for (let field = fieldOf(first); field <= fieldOf(last); field++) note(field, 'waiting')
   }
   const index = overviewOf(tables)
-  for (const task of index?.tellingOf(job.id) ?? []) {
+  for (const task of index?.failedOrActiveOf(job.id) ?? []) {
     const field = fieldOf(task)
     if (worst[field] === 0) continue
     note(field, get(tables, 'homeTasks', taskKey(job.id, task))?.state ?? 'waiting')

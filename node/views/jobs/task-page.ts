@@ -47,7 +47,7 @@ function numbersFrom(
   const index = overviewOf(tables)
   const isIndexed = state !== undefined && !['waiting', 'done', 'cancelled'].includes(state)
   if (index && isIndexed) {
-    return Uint32Array.from(index.tellingOf(id))
+    return Uint32Array.from(index.failedOrActiveOf(id))
       .sort()
       .filter((number) => number >= from)
   }

@@ -14,7 +14,7 @@ export function progressOf(
   onProgress: HomeParts['onProgress']
 } {
   const served = new Map<string, number>()
-  const emit = paced((job, event) => watchers.happened(job, event))
+  const emit = paced((job, event) => watchers.publish(job, event))
   return {
     onServed(contract, bytes) {
       const record = get(loop.tables, 'homeContracts', contract)

@@ -66,7 +66,7 @@ export function waitingNow(tables: Tables): {
 }
 
 const jobsWaiting = (tables: Tables): readonly Job[] =>
-  draft<CoreTables>(tables).those('jobs', hasWaiting)
+  draft<CoreTables>(tables).where('jobs', hasWaiting)
 
 export function drainPreview(tables: Tables, own: SiteName): DrainPreview {
   const view = viewOf(tables)

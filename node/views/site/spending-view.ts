@@ -19,7 +19,7 @@ export function heldAndCostliest(
 ): Pick<MoneyResponse, 'held' | 'dearest'> {
   const held = new Map<string, bigint>()
   const view = draft<CoreTables>(tables)
-  for (const { id, reserved } of view.those('jobs', hasReservedCredit)) {
+  for (const { id, reserved } of view.where('jobs', hasReservedCredit)) {
     if (!isOwn(tables, id, key)) continue
     const project = documentNow(view, id)?.project ?? ''
     held.set(project, (held.get(project) ?? 0n) + reserved)

@@ -22,7 +22,7 @@ const pageEntries = 256
 const acceptStart = 'gridnode/v1/accept\n'
 
 export interface Trade {
-  look(nowEpochMs: number): Promise<TradeResponse>
+  summarize(nowEpochMs: number): Promise<TradeResponse>
   /** Returns the totals with all sites since midnight UTC. */
   today(nowEpochMs: number): Promise<{ readonly earned: bigint; readonly spent: bigint }>
 }
@@ -160,7 +160,7 @@ export function openTrade({
     return found
   }
   return {
-    look: (now) => serialize(() => summarize(now)),
+    summarize: (now) => serialize(() => summarize(now)),
     today: (now) => serialize(() => today(now)),
   }
 }

@@ -104,7 +104,7 @@ function answerSubmitted(turn: Turn, request: string, job: Job, already: boolean
 }
 
 function openJobs(turn: Turn): number {
-  return turn.view.howMany('jobs', isOpen)
+  return turn.view.countWhere('jobs', isOpen)
 }
 
 function isOpen({ state }: Job): boolean {

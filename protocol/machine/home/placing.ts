@@ -99,7 +99,7 @@ function planRound(turn: Turn, job: Job): void {
 /** Retries a batch of pending jobs soon, after a site has gained capacity or reconnected. */
 export function roundsSoon(turn: Turn): void {
   const soon = turn.now + Math.min(200, turn.self.market.roundRetryMsMin)
-  firstOf(turn, turn.view.those('jobs', hasWaiting), 16).forEach((job, position) => {
+  firstOf(turn, turn.view.where('jobs', hasWaiting), 16).forEach((job, position) => {
     const planned = turn.view.get('timers', `round/${job.id}`)
     // Stagger the rounds, so that two jobs do not compete for the same slots.
     const at = soon + position

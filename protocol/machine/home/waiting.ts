@@ -254,7 +254,7 @@ function parentOf(turn: Turn, id: JobId): Parent | undefined {
 function earlierOf(turn: Turn, job: Job, document: JobDocument): string {
   if (!document.after?.some(({ kind }) => kind === 'singleton')) return ''
   const singleton = singletonKey(document)
-  for (const other of turn.view.those('jobs', isOpen)) {
+  for (const other of turn.view.where('jobs', isOpen)) {
     if (other.name !== job.name || other.id === job.id) continue
     if (other.submittedEpochMs >= job.submittedEpochMs) continue
     if (singletonKey(documentOf(turn, other.id)) === singleton) return other.id

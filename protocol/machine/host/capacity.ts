@@ -52,7 +52,7 @@ export function capacityIn(
 /** Returns the cores and memory of gridnode tasks that the scheduler already counts as used. */
 function seenRunning({ view }: Pick<Turn, 'view'>, filter: LoadFilter): Load {
   const seen: Load = { cores: 0, memoryMib: 0 }
-  for (const contract of view.those('hostContracts', usesCapacity)) {
+  for (const contract of view.where('hostContracts', usesCapacity)) {
     if (!filter(contract)) continue
     seen.cores += contract.running * contract.cores
     seen.memoryMib += contract.running * contract.memoryMib
@@ -71,7 +71,7 @@ export function committed(turn: Turn, filter: LoadFilter = inQueue()): Committed
     cores += bid.slots * bid.cores
     memoryMib += bid.slots * bid.memoryMib
   }
-  for (const contract of view.those('hostContracts', usesCapacity)) {
+  for (const contract of view.where('hostContracts', usesCapacity)) {
     if (!filter(contract)) continue
     const slots = slotsTaken(contract, now)
     cores += slots * contract.cores
@@ -134,7 +134,7 @@ export function gpusLeft(turn: Turn, queue?: string): number {
   for (const [, bid] of view.entries('openBids')) {
     if (bid.expiresEpochMs > now && filter(bid)) reserved += bid.slots * (bid.gpus ?? 0)
   }
-  for (const contract of view.those('hostContracts', usesCapacity)) {
+  for (const contract of view.where('hostContracts', usesCapacity)) {
     if (!filter(contract)) continue
     const { gpus = 0 } = contract
     running += contract.running * gpus

@@ -39,7 +39,7 @@ export function onContractOffer(
   const mine = turn.view.get('openBids', openBidKey(home, terms.auction))
   const why = disagreement(terms, mine, turn.now)
   const known = turn.view.get('hostContracts', contractIdOf(logged.sid))
-  const full = turn.view.howMany('hostContracts', everyContract) >= limits.contractsOpenPerHost
+  const full = turn.view.countWhere('hostContracts', everyContract) >= limits.contractsOpenPerHost
   if (why !== undefined || !mine || known || full) return count(turn, 'contract_not_agreed')
   const agreed = issue(turn, {
     kind: 'contract',

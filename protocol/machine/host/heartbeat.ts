@@ -30,7 +30,7 @@ function nextMs(turn: Turn, home: SiteName): number {
 }
 
 function tranchesOf(turn: Turn, home: SiteName): HostTranche[] {
-  return turn.view.those('hostTranches', isUnsettled).filter((tranche) => tranche.home === home)
+  return turn.view.where('hostTranches', isUnsettled).filter((tranche) => tranche.home === home)
 }
 
 function isUnsettled({ phase }: HostTranche): boolean {

@@ -69,7 +69,7 @@ function hasOpenTasks({ open }: HostTranche): boolean {
 }
 
 function openTranches({ view, self }: Turn): HostTranche[] {
-  const open = view.those('hostTranches', hasOpenTasks)
+  const open = view.where('hostTranches', hasOpenTasks)
   const guest = ({ home }: HostTranche): number => Number(home !== self.site)
   return open.sort(
     (a, b) => guest(a) - guest(b) || a.takenEpochMs - b.takenEpochMs || compareBytes(a.id, b.id),
@@ -100,7 +100,7 @@ function reservedSlots({ view, now }: Turn, filter: LoadFilter): Running[] {
     if (bid.expiresEpochMs <= now || !filter(bid)) continue
     reserve(bid.slots, needOf(bid), bid.walltimeSeconds)
   }
-  for (const contract of view.those('hostContracts', usesCapacity)) {
+  for (const contract of view.where('hostContracts', usesCapacity)) {
     const idle = contract.open && contract.reservedUntilEpochMs > now
     if (!idle || !filter(contract)) continue
     reserve(contract.kept - contract.outstanding, needOf(contract), contract.walltimeSeconds)

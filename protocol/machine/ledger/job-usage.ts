@@ -34,7 +34,7 @@ export function addToJob(
 ): void {
   const job = view.get('jobs', id)
   const known = view.get('jobUsage', `${key}/${id}`)
-  if (!job || (!known && view.howMany('jobUsage', everyRecord) >= recordsMax)) return
+  if (!job || (!known && view.countWhere('jobUsage', everyRecord) >= recordsMax)) return
   const sums = known ? grown(known, more) : more
   const times = joinTimes(known?.ran, ran)
   view.put('jobUsage', `${key}/${id}`, {

@@ -14,7 +14,7 @@ const everyNotice = (): boolean => true
 
 export function queueNotice(turn: Turn, key: string, notice: Notice): void {
   const { view } = turn
-  const isFull = view.howMany('notices', everyNotice) >= noticesMax && !view.get('notices', key)
+  const isFull = view.countWhere('notices', everyNotice) >= noticesMax && !view.get('notices', key)
   if (isFull) return count(turn, 'notices_dropped')
   view.put('notices', key, notice)
   turn.effects.push({ kind: 'giveNotices' })

@@ -186,7 +186,7 @@ export function purgeUsage(turn: Turn): void {
   for (const [key] of Array.from(view.entries('topups'))) {
     if (key < needed) view.remove('topups', key)
   }
-  let left = view.howMany('usageMonths', everyRecord) < namedRecordsMax ? 0 : aggregatedPerDay
+  let left = view.countWhere('usageMonths', everyRecord) < namedRecordsMax ? 0 : aggregatedPerDay
   for (const [key, record] of Array.from(view.entries('usageMonths'))) {
     const { month, user, home, site } = record
     const isFolded = left > 0 && month < needed && user !== '' && user !== '*'
@@ -256,7 +256,7 @@ function add(turn: UsageWriter, group: UsageGroup, more: UsageSums, job?: Counte
   let [counted, key] = [group, keyFor(group)]
   if (job !== undefined) addToJob(turn, job, { key, group }, more)
   if (!view.get('usageMonths', key)) {
-    const many = view.howMany('usageMonths', everyRecord)
+    const many = view.countWhere('usageMonths', everyRecord)
     // Allowances need the user names.
     const isNamed = group.user !== '' && !turn.self.people
     if (many >= namedRecordsMax && isNamed) counted = { ...group, ...anyOwner }

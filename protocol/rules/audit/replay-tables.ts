@@ -42,7 +42,7 @@ export interface ReplayTables {
    * Purges, after a reconciliation, the pair's holds that ended before the entry `before`, and
    * older contracts that have no remaining hold.
    */
-  forgetBefore(pair: { readonly from: SiteName; readonly to: SiteName }, before: PurgeCutoff): void
+  purgeBefore(pair: { readonly from: SiteName; readonly to: SiteName }, before: PurgeCutoff): void
   /** Returns the state hash that a snapshot of this ledger would have. */
   state(): Hash
 }
@@ -92,7 +92,7 @@ export function openReplayTables({
   for (const { table: name, key, value } of from?.records ?? []) table(name).set(key, value)
   return {
     view,
-    forgetBefore({ from: one, to: other }, before) {
+    purgeBefore({ from: one, to: other }, before) {
       const key = pairKey(one, other)
       const last = cutoffs.get(key)
       cutoffs.set(key, {

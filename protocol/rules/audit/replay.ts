@@ -271,7 +271,7 @@ function replayFirst(
 }
 
 function replayLater(
-  { view, forgetBefore }: ReplayTables,
+  { view, purgeBefore }: ReplayTables,
   self: SiteName,
   parsed: ParsedStatement,
   { check, index }: { readonly check: SignatureCheck; readonly index: number },
@@ -289,7 +289,7 @@ function replayLater(
   const logged = logPlaced(view, parsed, check)
   if (logged.ok) {
     if (agreed?.kind === 'reconcile') {
-      forgetBefore(agreed, {
+      purgeBefore(agreed, {
         index: agreed.index,
         contractsEpochMs: contractPurgeCutoff(agreed.atEpochMs, statement.at),
       })

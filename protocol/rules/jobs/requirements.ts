@@ -178,7 +178,7 @@ function createEnvironment(limits: typeof celLimits): Environment {
 export function compileRequirement(text: string): Outcome<Requirement, RequirementRefusal> {
   const compiled = compile(text, { type: 'bool', description: 'of type bool' })
   if (!compiled.ok) return compiled
-  const { ask: evaluate } = compiled.value
+  const { evaluate } = compiled.value
   const model = requiredGpuModel(text)
   return ok((attributes) => {
     const value = evaluate(model === undefined ? attributes : forGpuModel(attributes, model))
@@ -197,7 +197,7 @@ function forGpuModel(attributes: Attributes, model: string): Attributes {
 export function compileRank(text: string): Outcome<Rank, RequirementRefusal> {
   const compiled = compile(text, { type: 'int', description: 'of type int' })
   if (!compiled.ok) return compiled
-  const { ask: evaluate } = compiled.value
+  const { evaluate } = compiled.value
   return ok((attributes) => {
     const value = evaluate(attributes)
     return value.ok ? ok(value.value as bigint) : value
@@ -205,7 +205,7 @@ export function compileRank(text: string): Outcome<Rank, RequirementRefusal> {
 }
 
 interface Compiled {
-  readonly ask: (attributes: Attributes) => Outcome<unknown, RequirementUnknown>
+  readonly evaluate: (attributes: Attributes) => Outcome<unknown, RequirementUnknown>
 }
 
 function compile(
@@ -240,7 +240,7 @@ function compile(
   } catch (error) {
     return refuse({ reason: 'syntax', position: 0, detail: describeError(error, text).detail })
   }
-  const evaluate: Compiled['ask'] = (attributes) => {
+  const evaluate: Compiled['evaluate'] = (attributes) => {
     try {
       return ok(program(contextOf(attributes)))
     } catch (error) {
@@ -250,7 +250,7 @@ function compile(
       return refuse({ reason: missing ? 'missing' : 'undefined', detail })
     }
   }
-  return ok({ ask: evaluate })
+  return ok({ evaluate })
 }
 
 /**

@@ -29,9 +29,9 @@ t('an export that changes between verification and reading is refused', async (c
   const folder = ctx.tmp()
   const { a } = threeSites()
   await exported(folder, a)
-  const { books } = await openLedgers(reader(), [folder])
-  const [book] = books
-  assert.equal([books.length, book?.site, book?.entries], [1, 'a.example', 24])
+  const { ledgers } = await openLedgers(reader(), [folder])
+  const [book] = ledgers
+  assert.equal([ledgers.length, book?.site, book?.entries], [1, 'a.example', 24])
   const { members } = await walkLedger(reader(), book!, () => undefined)
   assert.equal(
     [...members].toSorted((x, y) => (x < y ? -1 : 1)),
@@ -65,9 +65,9 @@ t('of two exports of one site the longer is read', async (ctx) => {
     [before, after],
     [after, before],
   ]) {
-    const { books } = await openLedgers(reader(), folders)
+    const { ledgers } = await openLedgers(reader(), folders)
     assert.equal(
-      books.map(({ entries, name }) => [entries, name]),
+      ledgers.map(({ entries, name }) => [entries, name]),
       [[25, join(after, 'a.example')]],
     )
   }

@@ -208,8 +208,8 @@ function instrument(ctx: Context): void {
         { name: userSignerName('ada'), key: pairOf('ada') },
       )
     endpoint.read = () => ok({ id: job, scope: 'own', note })
-    endpoint.answer = async (daemon, params, caller) => {
-      const call = (on: Services) => original.answer(on, params, caller).catch(() => ok(undefined))
+    endpoint.handle = async (daemon, params, caller) => {
+      const call = (on: Services) => original.handle(on, params, caller).catch(() => ok(undefined))
       const result = await call(daemon)
       if (result.ok) return refused('conflict', 'allowed')
       const { reason } = result.refusal

@@ -7,11 +7,11 @@ import { assert, suite } from '../../harness.ts'
 const t = suite('endpoints')
 
 /** `place` stands in the path's variable place, behind it the parameters. */
-function read(route: string, place = '', body = ''): unknown {
+function read(route: string, pathParam = '', body = ''): unknown {
   const [path = '', query] = route.split('?')
   const endpoint = endpoints.find((one) => `${one.method} ${one.path}` === path)!
   const asked = endpoint.read({
-    place,
+    pathParam,
     query: new URLSearchParams(query),
     body: Buffer.from(body),
   })

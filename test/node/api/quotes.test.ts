@@ -29,7 +29,7 @@ function quotes(): { readonly asked: LoopEvent[] } & ReturnType<typeof openQuote
     push(happening) {
       asked.push(happening)
       if (happening.kind !== 'quoteRequested') return
-      watchers.answered(happening.request, {
+      watchers.respond(happening.request, {
         kind: 'quoted',
         tasks: 1,
         budget: microcredits(0n),
@@ -61,34 +61,34 @@ t('a quote is found again by what was asked for, whatever its moment and data', 
     inputs_bytes: 1,
     environment: [],
   }
-  assert.refused(await node.kept(quoteKey(other, {})), 'not_found')
-  const answer = await node.ask(document, {})
-  assert.equal(await node.kept(quoteKey(other, {})), answer)
-  assert.refused(await node.kept(quoteKey({ ...document, cores: 2 }, {})), 'not_found')
-  assert.refused(await node.kept(quoteKey(document, { sites_max: 1 })), 'not_found')
+  assert.refused(await node.cached(quoteKey(other, {})), 'not_found')
+  const answer = await node.request(document, {})
+  assert.equal(await node.cached(quoteKey(other, {})), answer)
+  assert.refused(await node.cached(quoteKey({ ...document, cores: 2 }, {})), 'not_found')
+  assert.refused(await node.cached(quoteKey(document, { sites_max: 1 })), 'not_found')
 })
 
 t('plans that keep other times are another quote', async () => {
   const node = quotes()
   const [until6, until7] = [{ deadline_ms: 6 }, { deadline_ms: 7 }]
-  const answer = await node.ask(document, until6, 'in 2h')
-  assert.equal(await node.kept(quoteKey(document, until7, 'in 2h')), answer)
-  assert.refused(await node.kept(quoteKey(document, until6, 'the next 18:00:00')), 'not_found')
-  assert.refused(await node.kept(quoteKey(document, {})), 'not_found')
+  const answer = await node.request(document, until6, 'in 2h')
+  assert.equal(await node.cached(quoteKey(document, until7, 'in 2h')), answer)
+  assert.refused(await node.cached(quoteKey(document, until6, 'the next 18:00:00')), 'not_found')
+  assert.refused(await node.cached(quoteKey(document, {})), 'not_found')
 })
 
 t('[QUOTE-4] a user has 60 a minute, whatever others ask', async () => {
   const node = quotes()
-  for (let count = 0; count < 60; count++) assert.ok((await node.ask(document, {})).ok)
-  assert.refused(await node.ask(document, {}), 'busy')
-  assert.ok((await node.ask({ ...document, key: '00'.repeat(32) }, {})).ok)
+  for (let count = 0; count < 60; count++) assert.ok((await node.request(document, {})).ok)
+  assert.refused(await node.request(document, {}), 'busy')
+  assert.ok((await node.request({ ...document, key: '00'.repeat(32) }, {})).ok)
   assert.equal(node.asked.length, 61)
 })
 
 t('what cannot be a job is refused without asking anybody', async () => {
   const node = quotes()
-  assert.refused(await node.ask({ ...document, tasks: '3-1' }, {}), 'malformed')
-  assert.refused(await node.ask({ ...document, requirements: '1 +' }, {}), 'bad_expression')
-  assert.refused(await node.ask({ ...document, sites: ['z.example' as never] }, {}), 'malformed')
+  assert.refused(await node.request({ ...document, tasks: '3-1' }, {}), 'malformed')
+  assert.refused(await node.request({ ...document, requirements: '1 +' }, {}), 'bad_expression')
+  assert.refused(await node.request({ ...document, sites: ['z.example' as never] }, {}), 'malformed')
   assert.equal(node.asked, [])
 })

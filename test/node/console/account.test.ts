@@ -45,7 +45,7 @@ t('a browser takes keys back, and lets none in', async () => {
       },
       { name: userSignerName('ada'), key: pair },
     )
-    const read = endpoint.read({ place: '', query: new URLSearchParams(), body: Buffer.from(note) })
+    const read = endpoint.read({ pathParam: '', query: new URLSearchParams(), body: Buffer.from(note) })
     assert.ok(read.ok)
     const viewer = {
       user: 'ada',
@@ -55,7 +55,7 @@ t('a browser takes keys back, and lets none in', async () => {
       others: 'all' as const,
     }
     const caller = { via: 'browser' as const, signal: new AbortController().signal, viewer }
-    const answer = await endpoint.answer(node, read.value, caller)
+    const answer = await endpoint.handle(node, read.value, caller)
     return answer.ok ? answer.value : answer.refusal.reason
   }
   assert.equal(await send({ keys: { remove: 'abcd' } }), 'the keys left')

@@ -59,7 +59,7 @@ const proof: EntryProof = {
   there: placeIn('b', other!),
 }
 const holds = (one: EntryProof, shown = note): boolean[] =>
-  checkEntry(one, shown).map((line) => line.holds)
+  checkEntry(one, shown).map((line) => line.isValid)
 
 t('says what holds', () => {
   assert.equal(checkEntry(proof, note), [

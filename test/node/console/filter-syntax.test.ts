@@ -6,7 +6,7 @@ import { assert, suite } from '../../harness.ts'
 
 const t = suite('words for jobs')
 
-const asked = (text: string): object => parseFilter(text).asked
+const asked = (text: string): object => parseFilter(text).params
 
 t('words with a field are parameters, and the rest is part of a name', () => {
   assert.equal(asked('state:failed site:birch -name:test*'), {
@@ -34,7 +34,7 @@ t('a state that there is not is no question to the site', () => {
     asked: { like: 'x' },
     wrong: `state: expected ${states.join(', ')}`,
   })
-  assert.equal(parseFilter('state:a').asked, { state: 'auctioning,active' })
+  assert.equal(parseFilter('state:a').params, { state: 'auctioning,active' })
 })
 
 t('a menu changes its own word alone', () => {

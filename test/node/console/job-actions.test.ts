@@ -129,7 +129,7 @@ t('a browser can change what the command line can change, and send its signals',
 
 t('each page names the command that shows the same', () => {
   const list = (kind: string, words: string, user = 'ada'): string | undefined =>
-    listCommand({ kind, asked: parseFilter(words).asked, user })
+    listCommand({ kind, asked: parseFilter(words).params, user })
   assert.equal(
     [list('', ''), list('open', 'a b'), list('failed', 's?', '')],
     [

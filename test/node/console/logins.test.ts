@@ -38,10 +38,10 @@ function open(now = clock.now): { readonly logins: Logins; readonly keys: Map<st
     if (event.kind !== 'keyProven') return
     if ((keys.get(event.key) as { user: string } | undefined)?.user === 'bob') {
       const detail = 'of bob'
-      return watchers.answered(event.request, { kind: 'refused', code: 'other_person', detail })
+      return watchers.respond(event.request, { kind: 'refused', code: 'other_person', detail })
     }
     keys.set(event.key, { ...event.proven, sinceEpochMs: 0, state: 'good' })
-    watchers.answered(event.request, { kind: 'done', detail: '' })
+    watchers.respond(event.request, { kind: 'done', detail: '' })
   }
   const people = {
     whyUnproven: (key: string, user: string) =>

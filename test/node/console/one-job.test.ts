@@ -99,7 +99,7 @@ t('leads from one failed task to the next', () => {
     ],
   )
   const many = { ...job, tasks: { ...job.tasks, failed: 4_000 } }
-  assert.equal(stepsFrom(many, 3).words, 'failed 1 of the first 2')
+  assert.equal(stepsFrom(many, 3).label, 'failed 1 of the first 2')
 })
 
 t('says in a line how a job has ended', () => {

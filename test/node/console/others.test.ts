@@ -30,13 +30,13 @@ t('all but script, output and results, unless the site says otherwise', async ()
   const ask = async (route: string, viewer: Viewer, query = ''): Promise<unknown> => {
     const endpoint = endpoints.find((one) => `${one.method} ${one.path}` === route)!
     const asked = endpoint.read({
-      place: id,
+      pathParam: id,
       query: new URLSearchParams(query),
       body: Buffer.from(''),
     })
     assert.ok(asked.ok, route)
     const caller = { via: 'browser' as const, signal: new AbortController().signal, viewer }
-    const answer = await endpoint.answer(node, asked.value, caller)
+    const answer = await endpoint.handle(node, asked.value, caller)
     return answer.ok ? answer.value : answer.refusal.reason
   }
   const eve = (others: Viewer['others'], isAdmin = false): Viewer => ({

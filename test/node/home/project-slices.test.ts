@@ -47,7 +47,7 @@ function opened(
       push: (event: Event) => heard.push(event.kind === 'projectHeard' ? event.heard : event),
     },
     network: { request: (_: SiteName, question: string) => request(question) },
-    report: { warn: () => undefined },
+    logger: { warn: () => undefined },
   } as unknown as ProjectSlicesParts)
   clock.every = every
   return {

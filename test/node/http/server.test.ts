@@ -201,7 +201,7 @@ t('refuses a body beyond its bound, whether its length is stated or not', async 
 })
 
 t('refuses bodies beyond the budget of all, and recovers', async (ctx) => {
-  const { ask } = await run(ctx, { bodyBytesInAll: 1_000 })
+  const { ask } = await run(ctx, { bodyBytesTotal: 1_000 })
   assert.match((await ask('POST', '/v1/jobs', 'x'.repeat(5_000))).error, 'busy: ')
   assert.equal((await ask('POST', '/v1/jobs', 'x'.repeat(900))).status, 200)
 })
@@ -213,7 +213,7 @@ t('hides what failed inside and tells the log', async (ctx) => {
   assert.match(got.error, 'internal: something failed inside the node')
   assert.notMatch(got.text, 'secret')
   assert.match(log.join(''), 'secret details of a bug')
-  const impatient = await run(ctx, { answerMs: 200 })
+  const impatient = await run(ctx, { responseMs: 200 })
   assert.match((await impatient.ask('POST', '/v1/jobs', 'slow')).error, 'timeout: ')
   const latin = await ask('POST', '/v1/jobs', Buffer.from([0xff]))
   assert.match(latin.error, 'malformed: expected UTF-8')

@@ -156,15 +156,15 @@ t('what is no file of a log is not taken for one', async (ctx) => {
 
 t('a header asks for a file of the log, or for something else', async () => {
   const log = openPeerLog({ file: filled(1) })
-  assert.ok(log.isAsked(logHeader('checkpoint')))
-  assert.ok(!log.isAsked(encodeRequest({ scope: 'in/1', hashes: [hashOf('x')] })))
+  assert.ok(log.handles(logHeader('checkpoint')))
+  assert.ok(!log.handles(encodeRequest({ scope: 'in/1', hashes: [hashOf('x')] })))
   for (const header of [
     '{"kind":"gridnode/v1/log","path":7}',
     '{"kind":"gridnode/v1/log","path":"a","x":1}',
     `{"kind":"gridnode/v1/log","path":"${'x'.repeat(300)}"}`,
     '{"kind":"gridnode/v1/log",',
   ]) {
-    assert.ok(log.isAsked(header))
+    assert.ok(log.handles(header))
     const served = log.serve(siteName('a.example'), header).next()
     assert.equal(await served.then(() => 'served', codeOf), 'malformed', header)
   }

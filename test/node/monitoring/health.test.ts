@@ -93,7 +93,7 @@ const wrongs: Readonly<Record<HealthCheck, (scene: Scene) => Partial<HealthFacts
     }
     home.tables.set('submitRefusals', new Map([['own', record]]))
   },
-  job_accounts: () => ({ accountFaults: ['there is no account grid1 here'] }),
+  job_accounts: () => ({ accountErrors: ['there is no account grid1 here'] }),
   isolation: () => ({ exposure: { text: 'tasks can read the keys', todo: 'set accounts.map' } }),
   sandbox: () => ({ sandboxFault: 'bwrap ended with 1: bwrap: No permissions' }),
   bidder({ home, host, world }) {
@@ -119,7 +119,7 @@ const wrongs: Readonly<Record<HealthCheck, (scene: Scene) => Partial<HealthFacts
       ]),
     )
   },
-  config_file: () => ({ configFault: 'line 3: colour: unknown key' }),
+  config_file: () => ({ configError: 'line 3: colour: unknown key' }),
   permissions: () => ({ accessFixes: ['chmod g+x /srv'] }),
   peer_down({ home, host }) {
     home.tables.get('links')!.delete(host.name)

@@ -63,7 +63,7 @@ cd ${directory} && [ ! -e ${name}.down ] || exit 75
     // As the loop does: later, and then it says that something has changed.
     queueMicrotask(() => {
       kept.delete(key)
-      told.look()
+      told.wake()
     })
   }
   const told = openNotices({
@@ -135,7 +135,7 @@ function ended(job: string, change: object = {}): Notice {
 
 t('a failure is told with the last lines of its task', async (ctx) => {
   const { got, notices } = telling(ctx, [ended('3f2a', { kind: 'fail', to: 'ada@uni.example' })])
-  notices.look()
+  notices.wake()
   await eventually(() => got('mail').length === 1 && got('run').length === 1)
   const { lines } = JSON.parse(got('run')[0]!) as { lines: string }
   assert.equal(lines, 'no space left\non the device')
@@ -164,7 +164,7 @@ t('a message is tried until both programs have taken it, and each gets it once',
   const { kept, got, setDown, notices } = telling(ctx, [])
   setDown('mail', true)
   kept.set('end/3f2a', ended('3f2a', { name, to: 'Ada.L@uni.example' }))
-  notices.look()
+  notices.wake()
   await eventually(() => got('run').length === 1, { what: 'the one program has it' })
   assert.equal(kept.size, 1)
   setDown('mail', false)
@@ -255,7 +255,7 @@ t('what nobody takes for a day is given up', async (ctx) => {
   const { kept, setDown, notices } = telling(ctx, [])
   setDown('run', true)
   kept.set('end/0001', ended('0001', { epochMs: Date.now() - 86_400_000 }))
-  notices.look()
+  notices.wake()
   await eventually(() => kept.size === 0)
 })
 

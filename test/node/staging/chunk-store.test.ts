@@ -219,7 +219,7 @@ t('a small chunk is counted once, whoever writes it', async (ctx) => {
   const store = await open(directory, { bytesMax: 100 })
   let isAway = false
   let kept = 0
-  store.keepSmallBy({
+  store.useSmallChunkWorker({
     async keep(request) {
       kept++
       return isAway ? undefined : writeChunk(request)
@@ -241,7 +241,7 @@ t('a small chunk is counted once, whoever writes it', async (ctx) => {
   )
   await assert.rejects(put(store, randomBytes(95)), /is full/)
   const again = await open(directory)
-  again.keepSmallBy({
+  again.useSmallChunkWorker({
     keep: async (request) => writeChunk(request),
     touch: async (request) => touchChunk(request),
     read: async (request) => readChunk(request),

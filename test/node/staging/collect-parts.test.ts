@@ -18,7 +18,7 @@ async function openTask(ctx: Context) {
   const root = await openRoot(spool)
   const lost: unknown[] = []
   const small = openSmallFiles(root, (cause) => lost.push(cause))
-  store.keepSmallBy(small)
+  store.useSmallChunkWorker(small)
   ctx.after(async () => {
     await small.close()
     await root.close()

@@ -33,7 +33,7 @@ t('finds what a look at all records finds, whatever changes', () => {
     )
     const odd = [...view.entries('timers')].flatMap(([, at]) => (isOdd(at) ? at : []))
     const inOrder = (a: number, b: number): number => a - b
-    assert.equal(view.those('timers', isOdd).sort(inOrder), odd.sort(inOrder))
-    assert.equal(view.howMany('timers', isOdd), odd.length)
+    assert.equal(view.where('timers', isOdd).sort(inOrder), odd.sort(inOrder))
+    assert.equal(view.countWhere('timers', isOdd), odd.length)
   }
 })

@@ -473,8 +473,8 @@ grid('[SCRIPT-4] answers what only one cluster understands, all of a node, and n
     ignored.filter(({ why }) => why.includes('you say')).map(({ option }) => option),
     ['#SBATCH -C', '#SBATCH -w', '#SBATCH --time', '#SBATCH --mem'],
   )
-  const said = { requirements: 'os == "linux"', memoryMib: 5, walltimeSeconds: 60 }
-  assert.accepted(readDirectives(script(...lines), { said }))
+  const overrides = { requirements: 'os == "linux"', memoryMib: 5, walltimeSeconds: 60 }
+  assert.accepted(readDirectives(script(...lines), { overrides }))
   assert.equal(faults(script(...lines, '#GRID --require true')).length, 2)
 })
 

@@ -46,7 +46,7 @@ function whatDiffers(
       return `tasks of job ${id}: ${JSON.stringify([overview.countsOf(id), countTasks(own)])}`
     }
     const telling = own.filter(isFailedOrActive).map(({ task }) => task)
-    if (String([...overview.tellingOf(id)].toSorted((a, b) => a - b)) !== String(telling)) {
+    if (String([...overview.failedOrActiveOf(id)].toSorted((a, b) => a - b)) !== String(telling)) {
       return `tasks to be shown of job ${id}`
     }
     if (JSON.stringify(overview.usedOf(id)) !== JSON.stringify(usedBy(own))) {

@@ -7,7 +7,7 @@ import type { FromPage, FromWorker } from './verify-worker.ts'
 
 export interface Checker {
   /** Result of the browser's signature self-test. */
-  readonly judged: Promise<SelfTestResult>
+  readonly selfTest: Promise<SelfTestResult>
   /** Verifies ledgers. Only one call may be in progress at a time. */
   check(inputs: readonly LogFiles[], onProgress: (at: Progress) => void): Promise<VerifyReport>
   /** Terminates the worker immediately. */
@@ -79,7 +79,7 @@ export function openChecker(): Checker {
     }
   }
   return {
-    judged: selfTest.promise,
+    selfTest: selfTest.promise,
     check(given, listener) {
       ;[inputs, onProgress, running] = [given, listener, Promise.withResolvers<VerifyReport>()]
       post({ kind: 'check', names: given.map(({ name }) => name) })

@@ -9,7 +9,7 @@ import type { EntryProof, NamedKey, InclusionProof } from '../../../http/api/led
 import { grouped, plain } from '../shared/format.ts'
 
 export interface CheckedLine {
-  readonly holds: boolean
+  readonly isValid: boolean
   readonly text: string
 }
 
@@ -24,12 +24,12 @@ export function checkEntry(
   { note, signer, here, there }: EntryProof,
   shown: string,
 ): CheckedLine[] {
-  if (note !== shown) return [{ holds: false, text: 'The proof is for a different text.' }]
+  if (note !== shown) return [{ isValid: false, text: 'The proof is for a different text.' }]
   const parsed = parseNote(note, { bytesMax: limits.statementBytes })
   const isSigned = parsed.ok && verifyNote(parsed.value, verifierOf(signer))
   return [
     {
-      holds: isSigned,
+      isValid: isSigned,
       text: isSigned
         ? `The signature of ${signer.name} is valid.`
         : `The signature of ${signer.name} is invalid.`,
@@ -66,10 +66,10 @@ function inclusionLine(
     : parsed
   if (!parsed.ok || !proven.ok || proven.value.index !== index) {
     const why = proven.ok ? 'it is for a different index' : proven.refusal.detail
-    return { holds: false, text: `The inclusion proof of ${site} is invalid: ${plain(why)}.` }
+    return { isValid: false, text: `The inclusion proof of ${site} is invalid: ${plain(why)}.` }
   }
   return {
-    holds: true,
+    isValid: true,
     text: describe(proven.value.checkpoint.size, parsed.value.hashes.length),
   }
 }

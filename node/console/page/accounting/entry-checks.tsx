@@ -21,11 +21,11 @@ export function EntryChecks({ index, note }: { index: number; note: string }): S
   return (
     <>
       <ul class="checks" aria-label="verified in this browser">
-        {lines?.map(({ holds, text }) => (
+        {lines?.map(({ isValid, text }) => (
           <li>
-            <span class={`state ${holds ? 'done' : 'failed'}`}>
+            <span class={`state ${isValid ? 'done' : 'failed'}`}>
               <span class="sign" aria-hidden="true">
-                {holds ? '✓' : '✕'}
+                {isValid ? '✓' : '✕'}
               </span>
             </span>{' '}
             {text}

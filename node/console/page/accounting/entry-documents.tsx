@@ -121,7 +121,7 @@ function Opened({ opened, others, unread }: Opening): Shown {
 
 const shownCharactersMax = 20_000
 
-function Document({ kind, hash, mismatch, says }: OpenedHash): Shown {
+function Document({ kind, hash, mismatch, summary }: OpenedHash): Shown {
   const matches = mismatch === undefined
   return (
     <li>
@@ -135,8 +135,8 @@ function Document({ kind, hash, mismatch, says }: OpenedHash): Shown {
         {matches ? ' and matches the entry.' : ` and contradicts the entry: ${plain(mismatch)}.`}
       </p>
       <pre class="text" tabIndex={0} aria-label={`the ${kind} document`}>
-        {plain(says.slice(0, shownCharactersMax))}
-        {says.length > shownCharactersMax && '…'}
+        {plain(summary.slice(0, shownCharactersMax))}
+        {summary.length > shownCharactersMax && '…'}
       </pre>
     </li>
   )

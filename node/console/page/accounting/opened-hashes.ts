@@ -18,7 +18,7 @@ export interface OpenedHash {
   readonly hash: string
   /** How the document contradicts the entry; undefined if it matches. */
   readonly mismatch: string | undefined
-  readonly says: string
+  readonly summary: string
 }
 
 export interface Opening {
@@ -58,7 +58,7 @@ export async function openHashes(
       const [found] = openDocuments([read]).open(entry.value.statement, before)
       if (!found) others += 1
       else if (opened.size < openedMax || found.mismatch !== undefined) {
-        opened.set(text, { ...found, says: summarizeDocument(text) })
+        opened.set(text, { ...found, summary: summarizeDocument(text) })
       }
     }
   }

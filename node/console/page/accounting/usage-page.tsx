@@ -179,7 +179,7 @@ interface ProjectRow {
   readonly project: string
   readonly held: string
   readonly thisMonth: string
-  readonly inAll: string
+  readonly total: string
 }
 
 function projectsOf(
@@ -200,7 +200,7 @@ function projectsOf(
       project,
       held: sumOf(held.filter((one) => isSameProject(one.project, project))),
       thisMonth: sumOf(own.filter(({ of }) => of[0] === month)),
-      inAll: sumOf(own),
+      total: sumOf(own),
     }
   })
 }
@@ -209,11 +209,11 @@ const projectColumns = (rows: readonly ProjectRow[]): readonly Column<ProjectRow
   { title: 'project', cell: ({ project }) => plain(project) || 'none' },
   { title: 'reserved', number: true, cell: ({ held }) => amountOf(held) },
   { title: 'spent this month', number: true, cell: ({ thisMonth }) => amountOf(thisMonth) },
-  { title: 'last 12 months', number: true, cell: ({ inAll }) => amountOf(inAll) },
+  { title: 'last 12 months', number: true, cell: ({ total }) => amountOf(total) },
   {
     title: 'share',
     wide: true,
-    cell: ({ inAll }) => <AmountBar amount={inAll} of={rows.map((row) => row.inAll)} />,
+    cell: ({ total }) => <AmountBar amount={total} of={rows.map((row) => row.total)} />,
   },
 ]
 

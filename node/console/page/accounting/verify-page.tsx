@@ -46,7 +46,7 @@ export function Verify(): Shown {
   const checkerNow = (): Checker => {
     if (!checker.current) {
       checker.current = openChecker()
-      checker.current.judged.then(setSelfTest, () => {})
+      checker.current.selfTest.then(setSelfTest, () => {})
     }
     return checker.current
   }

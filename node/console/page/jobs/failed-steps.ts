@@ -7,7 +7,7 @@ export interface Steps {
   readonly before?: number
   readonly after?: number
   /** Position label, such as `failed 2 of 3`. */
-  readonly words: string
+  readonly label: string
 }
 
 /** @param task the displayed task, which need not have failed */
@@ -20,6 +20,6 @@ export function stepsFrom({ taskRows, tasks }: JobDetail, task: number): Steps {
   return {
     ...(before !== undefined && { before }),
     ...(after !== undefined && { after }),
-    words: at < 0 ? `${grouped(tasks.failed)} failed` : `failed ${at + 1} of ${all}`,
+    label: at < 0 ? `${grouped(tasks.failed)} failed` : `failed ${at + 1} of ${all}`,
   }
 }

@@ -22,15 +22,15 @@ const termPattern = new RegExp(`(^|\\s)(-?)(${fields.join('|')}):("[^"]*"?|\\S*)
 
 interface ParsedFilter {
   /** Parameters of `v1/view/jobs`. `like` is the text outside any field. */
-  readonly asked: Readonly<Record<string, string>>
+  readonly params: Readonly<Record<string, string>>
   /** Syntax error, or ''. */
-  readonly wrong: string
+  readonly error: string
 }
 
 /** Parses filter text. A field without a value is still being typed and is ignored. */
 export function parseFilter(text: string): ParsedFilter {
   const asked: Record<string, string> = {}
-  let wrong = ''
+  let error = ''
   const rest = text.replace(
     termPattern,
     (_, before: string, not: string, name: string, raw: string) => {
@@ -39,12 +39,12 @@ export function parseFilter(text: string): ParsedFilter {
       const value =
         field === 'state' ? statesLike(typed) : field === 'site' ? typed.toLowerCase() : typed
       if (value !== '') asked[not + field] = [asked[not + field], value].filter(Boolean).join()
-      else if (typed !== '') wrong = `${not}${field}: expected ${states.join(', ')}`
+      else if (typed !== '') error = `${not}${field}: expected ${states.join(', ')}`
       return before
     },
   )
   const like = rest.trim().replace(/\s+/g, ' ')
-  return { asked: { ...asked, ...(like !== '' && { like }) }, wrong }
+  return { params: { ...asked, ...(like !== '' && { like }) }, error }
 }
 
 /** Expands prefixes, such as `fa` to `failed`, so that results appear while the user types. */
@@ -58,7 +58,7 @@ function statesLike(typed: string): string {
 
 /** Returns the value of a field in the filter text, or ''. */
 export function filterValue(text: string, field: Field): string {
-  return parseFilter(text).asked[field] ?? ''
+  return parseFilter(text).params[field] ?? ''
 }
 
 /** Returns the filter text with a field replaced. An empty value removes the field. */

@@ -25,7 +25,7 @@ export function Jobs({ query, seesOthers }: Pick<PageRoute, 'query'> & { seesOth
   const [kind, text] = [query.get('kind') ?? '', query.get('like') ?? '']
   const [skip, whose] = [Number(query.get('skip') ?? 0), query.get('whose') ?? '']
   const sort = query.get('sort') ?? ''
-  const { asked: params, wrong } = parseFilter(text)
+  const { params, error: wrong } = parseFilter(text)
   const which = { kind, ...params, whose, sort }
   const { page, error, renew } = useRows(
     withQuery('v1/view/jobs', { ...which, skip: skip || '', limit: pageSize }),
@@ -240,7 +240,7 @@ function selectionColumn(
 }
 
 interface Listed {
-  readonly question: string
+  readonly url: string
   /** Jobs submitted after this time are not listed. */
   readonly until: number
   page: JobsPage | undefined
@@ -266,15 +266,15 @@ function useRows(url: string): {
 } {
   const [, again] = useState(0)
   const begin = (): Listed => ({
-    question: url,
+    url,
     until: currentSigner().at + clockGapMs,
     page: undefined,
   })
   const now = useRef<Listed | undefined>(undefined)
-  const isBack = !now.current && lastListed?.question === url && history.state === lastListed.until
+  const isBack = !now.current && lastListed?.url === url && history.state === lastListed.until
   now.current ??= (isBack ? lastListed : undefined) ?? begin()
   const last = useRef(now.current.page)
-  if (now.current.question !== url) now.current = begin()
+  if (now.current.url !== url) now.current = begin()
   const { current } = now
   const { value, error } = useResponse<JobsPage>(`${url}&until=${current.until}`, 0, () => {
     const ids = current.page?.rows.map(({ job }) => job) ?? []

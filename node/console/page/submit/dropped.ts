@@ -34,7 +34,7 @@ const topOf = (path: string): string => path.replace(/\/.*/, '')
 
 export interface Item {
   readonly name: string
-  readonly isFolder: boolean
+  readonly isDirectory: boolean
   readonly files: number
   readonly bytes: number
 }
@@ -44,14 +44,14 @@ export function itemsOf({ files, directories }: Dropped): readonly Item[] {
   const items = new Map<string, Item>()
   for (const directory of directories) {
     const name = topOf(directory)
-    items.set(name, { name, isFolder: true, files: 0, bytes: 0 })
+    items.set(name, { name, isDirectory: true, files: 0, bytes: 0 })
   }
   for (const { path, bytes } of files) {
     const name = topOf(path)
     const item = items.get(name)
     items.set(name, {
       name,
-      isFolder: path !== name,
+      isDirectory: path !== name,
       files: (item?.files ?? 0) + 1,
       bytes: (item?.bytes ?? 0) + bytes,
     })

@@ -93,7 +93,7 @@ export function Files({
             <li key={item.name}>
               <b>
                 {plain(item.name)}
-                {item.isFolder && '/'}
+                {item.isDirectory && '/'}
               </b>{' '}
               <span class="note">{sizeOf(item)}</span>{' '}
               <button
@@ -158,6 +158,6 @@ function UploadSummary({ dropped, ahead }: { dropped: Dropped; ahead: UploadChec
   )
 }
 
-function sizeOf({ isFolder, files, bytes }: Item): string {
-  return isFolder ? `${plural(files, 'file')}, ${formatBytes(bytes)}` : formatBytes(bytes)
+function sizeOf({ isDirectory, files, bytes }: Item): string {
+  return isDirectory ? `${plural(files, 'file')}, ${formatBytes(bytes)}` : formatBytes(bytes)
 }

@@ -13,7 +13,7 @@ interface Field {
   /** Row name in `gridnode explain`. */
   readonly what?: string
   readonly isList?: true
-  readonly words?: readonly string[]
+  readonly choices?: readonly string[]
   readonly example?: string
 }
 
@@ -36,8 +36,8 @@ const further: readonly Field[] = [
   { option: 'queue', label: 'queue' },
   { option: 'project', label: 'project' },
   { option: 'sites', label: 'sites' },
-  { option: 'policy', label: 'policy', words: ['balanced', 'cheapest', 'soonest'] },
-  { option: 'place', label: 'placement', words: ['anywhere', 'home', 'remote'] },
+  { option: 'policy', label: 'policy', choices: ['balanced', 'cheapest', 'soonest'] },
+  { option: 'place', label: 'placement', choices: ['anywhere', 'home', 'remote'] },
   { option: 'require', label: 'require', example: 'cores_total >= 64' },
   { option: 'rank', label: 'rank', example: 'speed_permille' },
   { option: 'allocation', label: 'allocation' },
@@ -47,7 +47,7 @@ const further: readonly Field[] = [
   { option: 'begin', label: 'earliest start', example: '16:00' },
   { option: 'start-by', label: 'start by', what: 'start by', example: 'now+2hours' },
   { option: 'deadline', label: 'deadline', what: 'done by', example: 'tomorrow' },
-  { option: 'late', label: 'late tasks', what: 'late tasks', words: ['end', 'finish'] },
+  { option: 'late', label: 'late tasks', what: 'late tasks', choices: ['end', 'finish'] },
   { option: 'start-within', label: 'start within', what: 'start within' },
   { option: 'priority', label: 'priority' },
   { option: 'licences', label: 'licenses', example: 'matlab:2' },
@@ -204,7 +204,7 @@ function fieldsOf(fields: readonly Field[], { options, draft, change }: Given): 
 }
 
 function Input({
-  field: { option, label, isList, words, example },
+  field: { option, label, isList, choices, example },
   value,
   wrong,
   row,
@@ -237,10 +237,10 @@ function Input({
           </>
         )}
       </span>
-      {words ? (
+      {choices ? (
         <select {...shared}>
-          <option value="">{now || words[0]}</option>
-          {words.map((word) => (
+          <option value="">{now || choices[0]}</option>
+          {choices.map((word) => (
             <option key={word}>{word}</option>
           ))}
         </select>

@@ -34,7 +34,7 @@ export function noteAllowance(turn: Turn, job: Job): void {
   const nearly = allowanceFor(turn, document)?.nearlySpent
   if (!nearly) return
   purgePastPeriods(turn)
-  const isFull = view.howMany('allowancesTold', everyRecord) >= notifiedMax
+  const isFull = view.countWhere('allowancesTold', everyRecord) >= notifiedMax
   if (isFull && view.get('allowancesTold', key) === undefined) return count(turn, 'notices_dropped')
   view.put('allowancesTold', key, which)
   const { budget, notify_to: to = '' } = document

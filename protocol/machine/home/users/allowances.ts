@@ -165,7 +165,7 @@ export function goesBeforeSlow(
   mayGo: (other: Job) => boolean,
 ): Job | undefined {
   if (!turn.self.people || !isSlow(turn, job)) return undefined
-  for (const other of turn.view.those('jobs', hasWaiting)) {
+  for (const other of turn.view.where('jobs', hasWaiting)) {
     if (other.id === job.id || other.idleRounds > 0 || isSlow(turn, other)) continue
     if (mayGo(other)) return other
   }

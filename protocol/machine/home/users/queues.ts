@@ -139,7 +139,7 @@ export function hasWaiting({ state, waiting }: Job): boolean {
 function urgentJob(turn: Turn): Job | undefined {
   const rules = turn.self.queues
   if (!rules || rules.urgent === 0) return undefined
-  for (const job of turn.view.those('jobs', hasWaiting)) {
+  for (const job of turn.view.where('jobs', hasWaiting)) {
     if (turn.now - job.lastProgressEpochMs >= rules.urgentSeconds * 1_000) continue
     const queue = queueOf(rules, { queue: documentNow(turn.view, job.id)?.queue })
     if (!queue || basePoints(rules, queue, job.user) < rules.urgent) continue
@@ -181,7 +181,7 @@ export function goesFirst(turn: Turn, job: Job): Job | undefined {
   if (!queue || queue.tasks === 0) return undefined
   const waiting: Job[] = []
   const urgent = urgentJob(turn)
-  for (const other of turn.view.those('jobs', hasWaiting)) {
+  for (const other of turn.view.where('jobs', hasWaiting)) {
     if (other.idleRounds > 0 || other.id === job.id) continue
     const name = documentNow(turn.view, other.id)?.queue ?? rules!.byDefault
     if (name === queue.name && queueCapacity(turn, other, urgent).tasks > 0) waiting.push(other)

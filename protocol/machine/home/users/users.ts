@@ -94,7 +94,7 @@ function whyNotBound(
   if (known) return undefined
   const valid = own.filter(([, one]) => one.state === 'good').length
   const isBelowLimit = valid < keysEachMax && own.length < 16 * keysEachMax
-  if (isBelowLimit && view.howMany('keys', everyKey) < keysMax) return undefined
+  if (isBelowLimit && view.countWhere('keys', everyKey) < keysMax) return undefined
   const detail = `${user} already has ${valid} keys at this site; revoke some with gridnode account keys`
   return { code: 'too_many_keys', detail }
 }

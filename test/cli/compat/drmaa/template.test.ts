@@ -12,7 +12,7 @@ const from = (
 ) => readTemplate({ dialect: 'slurm', tasks: '', cwd: '/data', ...more, pairs })
 
 t('the native specification and the variables of the client are read', () => {
-  const { native, made, env } = from([
+  const { native, generated, env } = from([
     'drmaa_remote_command',
     '/opt/fit',
     'drmaa_native_specification',
@@ -23,7 +23,7 @@ t('the native specification and the variables of the client are read', () => {
     'X=a=b',
   ])
   assert.equal([native, env], [['-t', '5', '--comment', 'a b'], { HOME: '/home/ada', X: 'a=b' }])
-  assert.equal(made.options, { workDirectory: '/data' })
+  assert.equal(generated.options, { workDirectory: '/data' })
 })
 
 t('attributes become options, and placeholders the patterns of the scheduler', () => {
@@ -51,7 +51,7 @@ t('attributes become options, and placeholders the patterns of the scheduler', (
     'drmaa_v_email',
     'ada@uni.example',
   ]
-  const { options } = from(pairs, { tasks: '2-9:3', dialect: 'grid_engine' }).made
+  const { options } = from(pairs, { tasks: '2-9:3', dialect: 'grid_engine' }).generated
   assert.equal(options, {
     name: 'fit 1',
     hold: true,
@@ -87,14 +87,14 @@ t('only the three placeholders are replaced in the path of an output file', () =
         'drmaa_output_path',
         `:$drmaa_wd_ph$/${text}.$drmaa_incr_ph$`,
       ],
-    }).made.options
+    }).generated.options
     const facts = { dialect, job: '0000000000ff', name: 'fit', user: 'ada', array: true }
     assert.equal(expandPattern(facts, { task: 7, site: 'a' }, stdoutPath), `/100%x/${text}.7`)
   }
 })
 
 t('tasks with working directories of their own share the directory above', () => {
-  const { made, inTaskDirectory } = from(
+  const { generated, inTaskDirectory } = from(
     [
       'drmaa_remote_command',
       'fit',
@@ -105,8 +105,8 @@ t('tasks with working directories of their own share the directory above', () =>
     ],
     { tasks: '1-2:1' },
   )
-  assert.equal(made.options.workDirectory, '/data/runs')
-  assert.equal([made.options.stderrPath!, 'out', ''].map(inTaskDirectory), [
+  assert.equal(generated.options.workDirectory, '/data/runs')
+  assert.equal([generated.options.stderrPath!, 'out', ''].map(inTaskDirectory), [
     '/data/runs/d.%a/x/err',
     'd.%a/x/out',
     '',
@@ -115,7 +115,7 @@ t('tasks with working directories of their own share the directory above', () =>
 
 t('a time with an offset from UTC is that instant in every time zone', () => {
   const instant = (text: string): string => {
-    const { begin } = from(['drmaa_remote_command', 'fit', 'drmaa_start_time', text]).made.options
+    const { begin } = from(['drmaa_remote_command', 'fit', 'drmaa_start_time', text]).generated.options
     return new Date(beginEpochMs(begin, Date.parse('2026-12-31T23:30Z'))!).toISOString()
   }
   assert.equal(
@@ -140,12 +140,12 @@ t('mail goes to a list of addresses, unless it is blocked', () => {
     'drmaa_v_email',
     'b@x.example',
   ]
-  assert.equal(from(pairs).made.options, {
+  assert.equal(from(pairs).generated.options, {
     notify: ['end'],
     notifyTo: 'a@x.example,b@x.example',
     workDirectory: '/data',
   })
-  assert.equal(from([...pairs, 'drmaa_block_email', '1']).made.options, {
+  assert.equal(from([...pairs, 'drmaa_block_email', '1']).generated.options, {
     notify: [],
     workDirectory: '/data',
   })
@@ -161,14 +161,14 @@ t("a copy of the client's environment is treated as sbatch treats a login's", ()
       ...given.flatMap((one) => ['drmaa_v_env', one]),
     ])
   const copy = read([...own, 'B=changed'])
-  assert.equal(copy.made.options, {
+  assert.equal(copy.generated.options, {
     environment: [{ name: 'B', value: 'changed' }],
     wholeEnvironment: true,
     workDirectory: '/data',
   })
   assert.equal([copy.env['A'], copy.env['REMOVED'], copy.dropped], ['1', undefined, []])
   const few = read(['BASH_FUNC_f%%=() { :; }', 'not a name=1'])
-  assert.equal(few.made.options, {
+  assert.equal(few.generated.options, {
     environment: [{ name: 'BASH_FUNC_f%%', value: '() { :; }' }],
     workDirectory: '/data',
   })

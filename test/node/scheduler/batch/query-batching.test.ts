@@ -57,14 +57,14 @@ t('equal commands of one round run once', async () => {
     environment: {},
     path: (program) => program,
     run: () => assert.fail('not used'),
-    async ask(argv) {
+    async output(argv) {
       asked.push(argv.join(' '))
       return argv.join(' ')
     },
   } satisfies BatchShell)
   const { signal } = new AbortController()
   for (const argv of [['sinfo'], ['squeue', '-pa'], ['sinfo'], ['squeue', '-pb']]) {
-    assert.equal(await shell.ask(argv, signal), argv.join(' '))
+    assert.equal(await shell.output(argv, signal), argv.join(' '))
   }
   assert.equal(asked, ['sinfo', 'squeue -pa', 'squeue -pb'])
 })

@@ -244,7 +244,7 @@ t('a task is not lost as long as the accounting that may know of it does not ans
       ...task,
       missingSinceEpochMs: at(ago.missing),
       unknownEpochMs: at(ago.unknown),
-      unheardEpochMs: at(ago.unheard),
+      accountingFailedEpochMs: at(ago.unheard),
     }
     updateStatus(missing, undefined, 60)
     return missing.status.kind === 'ended' ? missing.status.how : missing.status.kind

@@ -471,13 +471,13 @@ t('names jobs, arrays and some subjobs', () => {
     ['qdel', '12[7]'],
   ])
   assert.equal(dialect.cancel({ ...target, tasks: 1, positions: [0] })[0]?.argv, ['qdel', '12'])
-  const hold = (allSuited: boolean): unknown =>
+  const hold = (allApplicable: boolean): unknown =>
     dialect.control(
       { kind: 'hold' },
       {
         ...target,
         positions: [3],
-        ...(allSuited ? { allSuited } : {}),
+        ...(allApplicable ? { allApplicable } : {}),
       },
     )[0]?.argv
   assert.equal(

@@ -65,13 +65,13 @@ t('the sandbox works', async (ctx) => {
   const bin = install(ctx, oldTools)
   const directory = ctx.tmp()
   mkdirSync(join(directory, temporaryName), { recursive: true })
-  const { sandbox, fault } = await openSandbox({
+  const { sandbox, error } = await openSandbox({
     kind: 'auto',
     hide: [],
     show: [bin],
     network: true,
   })
-  assert.equal(fault, undefined)
+  assert.equal(error, undefined)
   await expectSignals(sandboxArguments(sandbox!, { directory, seenAt: '/var/not/here' }), directory)
 })
 

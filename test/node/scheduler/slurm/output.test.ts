@@ -333,7 +333,7 @@ t('asks the accounting once for all, and takes silence for no answer', async () 
   const asked: (readonly string[])[] = []
   const shell = (accounting: string): BatchShell => ({
     ...batchShell({}, {}),
-    ask: async (argv) => {
+    output: async (argv) => {
       asked.push(argv)
       return argv[0] === 'sacct'
         ? accounting

@@ -113,14 +113,14 @@ t('the accounting and the log of completed jobs tell the two apart, too', async 
   const gone = async (exit: string, memoryEnforced: boolean): Promise<unknown> => {
     const shell: BatchShell = {
       ...batchShell({}, {}),
-      ask: async ([program]) =>
+      output: async ([program]) =>
         program === 'sacct'
           ? `7|FAILED|${exit}|1|5|6|00:01.000||gn-${tag}|n1|\n`
           : 'AccountingStorageType   = accounting_storage/slurmdbd\n',
     }
     const missing = [{ tag, jobId: '7', tasks: 1, positions: [0], user: 'grid' }]
     const dialect = slurmDialect({ stateDirectory: '/x', memoryEnforced })
-    return (await dialect.gone?.(shell, missing, new AbortController().signal))?.[0]?.phase
+    return (await dialect.queryAccounting?.(shell, missing, new AbortController().signal))?.[0]?.phase
   }
   assert.equal(
     [await gone('0:9', true), await gone('137:0', true), await gone('0:9', false)],

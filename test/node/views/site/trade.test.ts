@@ -75,7 +75,7 @@ t('the last 30 days count, and each entry is read once', async () => {
   const log = logOfA()
   const trade = openTrade({ ...log, own: a })
   assert.equal(
-    (await trade.look(now)).rows.map(({ site, earned, spent }) => [site, earned, spent]),
+    (await trade.summarize(now)).rows.map(({ site, earned, spent }) => [site, earned, spent]),
     [
       ['b', '0', '0'],
       ['c', '0', '0'],
@@ -87,19 +87,19 @@ t('the last 30 days count, and each entry is read once', async () => {
   log.say(a, 3, accept(b, 'in parts', 150))
   log.say(b, 2, accept(a, 'theirs', 7))
   log.say(b, 1, accept(a, 'theirs too', 8))
-  const { fromEpochMs, rows } = await trade.look(now)
+  const { fromEpochMs, rows } = await trade.summarize(now)
   assert.equal(fromEpochMs, (20_000 - 29) * dayMs)
   assert.equal(rows, [
     { site: b, earned: '15', spent: '50' },
     { site: c, earned: '0', spent: '0' },
   ])
   log.say(c, 0, accept(a, 'new', 1))
-  assert.equal((await trade.look(now)).rows[1], { site: c, earned: '1', spent: '0' })
+  assert.equal((await trade.summarize(now)).rows[1], { site: c, earned: '1', spent: '0' })
   log.say(a, 0, accept(c, 'ours', 5))
   assert.equal(await trade.today(now), { earned: 1n, spent: 5n }, 'of this day alone')
   assert.equal(await trade.today(now + dayMs), { earned: 0n, spent: 0n })
   assert.equal(log.read, ['0-6', '6-7', '7-8'])
-  assert.equal((await trade.look(now + 28 * dayMs)).rows[0]!.earned, '8', 'days end')
+  assert.equal((await trade.summarize(now + 28 * dayMs)).rows[0]!.earned, '8', 'days end')
 })
 
 t('what was read before a failure counts once', async () => {
@@ -120,16 +120,16 @@ t('what was read before a failure counts once', async () => {
       },
     } as never,
   })
-  await assert.rejects(() => trade.look(now), /does not answer/)
+  await assert.rejects(() => trade.summarize(now), /does not answer/)
   isBroken = false
-  assert.equal((await trade.look(now)).rows[0]!.spent, '7')
+  assert.equal((await trade.summarize(now)).rows[0]!.spent, '7')
 })
 
 t('what is long ago is not read at all', async () => {
   const log = logOfA()
   for (let at = 0; at < 40; at++) log.say(a, 100 - at, accept(b, `old ${at}`, 1))
   log.say(a, 1, accept(b, 'new', 5))
-  assert.equal((await openTrade({ ...log, own: a }).look(now)).rows[0]!.spent, '5')
+  assert.equal((await openTrade({ ...log, own: a }).summarize(now)).rows[0]!.spent, '5')
   assert.equal(log.read, ['40-41'])
 })
 
@@ -146,7 +146,7 @@ t('a member is one since its admission, as the log has it', async () => {
   })
   log.tables.get('ledgerAdmissions')!.set(b, { site: b, policy })
   log.tables.get('ledgerAdmissions')!.set(c, { site: c, policy: '' })
-  const { rows } = await openTrade({ ...log, own: a }).look(now)
+  const { rows } = await openTrade({ ...log, own: a }).summarize(now)
   assert.equal(
     rows.map(({ sinceEpochMs }) => sinceEpochMs),
     [now - 8 * dayMs, now - 9 * dayMs],

@@ -37,7 +37,7 @@ export function LogBox({
   const [paused, toEnd] = usePause(box, log, found)
   const {
     text: { blocks },
-    isThere,
+    isLoaded,
     isOver,
     isBehind,
     arrived,
@@ -55,7 +55,7 @@ export function LogBox({
       >
         {blocks.length === 0 ? (
           <span class="empty">
-            {isOver ? 'No output.' : isThere && 'No output yet. It appears here as it is written.'}
+            {isOver ? 'No output.' : isLoaded && 'No output yet. It appears here as it is written.'}
           </span>
         ) : (
           blocks.map((block) => (

@@ -117,7 +117,7 @@ function FailedSteps({
   task: number
   linkOf: (task: number) => string
 }): Shown {
-  const { before, after, words } = stepsFrom(job, task)
+  const { before, after, label } = stepsFrom(job, task)
   const step = (to: number | undefined, sign: string, name: string): Shown =>
     to === undefined ? (
       <span class="off" aria-hidden="true">
@@ -131,7 +131,7 @@ function FailedSteps({
   return (
     <nav class="steps" aria-label="failed tasks">
       {step(before, '◀', 'previous')}
-      <span class="failed">{words}</span> {step(after, '▶', 'next')}
+      <span class="failed">{label}</span> {step(after, '▶', 'next')}
     </nav>
   )
 }
@@ -161,7 +161,7 @@ function TaskNow({ job, task }: { job: JobDetail; task: string }): Shown {
 }
 
 function Head({
-  log: { text, isThere, isOver, error },
+  log: { text, isLoaded, isOver, error },
   isEnded,
   name,
   save,
@@ -177,7 +177,7 @@ function Head({
       <p class="head">
         <b>{name}</b>{' '}
         <span class="note">
-          {isOver || isEnded ? 'ended' : isThere && !error ? '● live' : ''}
+          {isOver || isEnded ? 'ended' : isLoaded && !error ? '● live' : ''}
           {isCut && `, from offset ${formatBytes(startOf(text))}: scroll up for earlier output`}
         </span>
         <button type="button" class="link" onClick={save} aria-label={`download ${name}`}>

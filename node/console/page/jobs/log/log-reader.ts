@@ -25,7 +25,7 @@ const retryMs = 5_000
 export interface Written {
   readonly text: LogText
   /** Whether the daemon has responded. */
-  readonly isThere: boolean
+  readonly isLoaded: boolean
   /** Whether output after `text` is not loaded, because the view is far from the end. */
   readonly isBehind: boolean
   /** Whether the output is complete. */
@@ -45,7 +45,7 @@ export interface LogReader extends Written {
 
 const nothing: Written = {
   text: noText,
-  isThere: false,
+  isLoaded: false,
   isBehind: false,
   isOver: false,
   arrived: 0,
@@ -104,7 +104,7 @@ function openReader(
     const isNext = text.blocks.length === 0 || endOf(text) === from
     const hasCapacity = !isHeld || known - startOf(text) <= bufferBytesMax
     set({
-      isThere: true,
+      isLoaded: true,
       isOver: end,
       arrived: now.arrived + (isFirst ? 0 : bytes.filter((one) => one === 10).length),
       ...(isNext && hasCapacity
