@@ -85,8 +85,9 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
     restartKeys: () => current.restartKeys,
     configRefusal: (next) => checkConfigUsable(next, driver),
   })
-  const upkeep = opened.add(openUserMaintenance({ people: users, chunks, directory, logger }), (one) =>
-    one.stop(),
+  const upkeep = opened.add(
+    openUserMaintenance({ people: users, chunks, directory, logger }),
+    (one) => one.stop(),
   )
   const notices = opened.add(
     openNotices({

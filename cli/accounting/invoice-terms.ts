@@ -10,7 +10,10 @@ export const billingOption = {
 } as const
 
 /** Exports are read without a daemon, unless the user requests its settings. */
-export async function invoiceTerms(context: Context, { origin }: LedgerSources): Promise<InvoiceTerms> {
+export async function invoiceTerms(
+  context: Context,
+  { origin }: LedgerSources,
+): Promise<InvoiceTerms> {
   return origin === 'node' || context.args.flag('billing')
     ? context.client().get<InvoiceTerms>('/v1/billing')
     : defaultTerms

@@ -42,7 +42,10 @@ export interface LedgerSources {
 }
 
 /** Opens the exports in the given directories or, if there are none, the local daemon's ledger. */
-export async function openLedgers(context: Context, directories: readonly string[]): Promise<LedgerSources> {
+export async function openLedgers(
+  context: Context,
+  directories: readonly string[],
+): Promise<LedgerSources> {
   return directories.length > 0
     ? { ledgers: await exportedLedgers(context, directories), origin: 'exports' }
     : { ledgers: [await liveLedger(context)], origin: 'node' }
@@ -97,7 +100,10 @@ export async function walkLedger(
   }
 }
 
-async function exportedLedgers(context: Context, directories: readonly string[]): Promise<LedgerSource[]> {
+async function exportedLedgers(
+  context: Context,
+  directories: readonly string[],
+): Promise<LedgerSource[]> {
   const { terminal } = context
   const inputs = await findLogs(directories.map((arg) => resolve(terminal.cwd, arg)))
   const line = liveLine(terminal.err, () => terminal.nowEpochMs())
@@ -230,7 +236,11 @@ export function siteArgument(arg: string | undefined): SiteName {
 }
 
 /** Throws a failure unless the ledger records the site as a member of the federation. */
-export function requireMember(site: SiteName, members: ReadonlySet<SiteName>, ledger: LedgerSource): void {
+export function requireMember(
+  site: SiteName,
+  members: ReadonlySet<SiteName>,
+  ledger: LedgerSource,
+): void {
   if (members.has(site)) return
   throw failure(
     'not_found',

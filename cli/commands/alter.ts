@@ -10,7 +10,7 @@ import { readJobOption, type JobOptions } from '../../protocol/scripts/options/j
 import { slurmAliases } from '../../protocol/scripts/options/native-options.ts'
 import type { Command, Context } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
-import { filterOptions, runControl, controlOptions } from '../jobs/control-command.ts'
+import { controlOptions, filterOptions, runControl } from '../jobs/control-command.ts'
 import { homeOf } from '../jobs/job-home.ts'
 import { futureTime } from '../submit/constraints.ts'
 import { mailNotes, printNotes } from '../submit/preflight.ts'

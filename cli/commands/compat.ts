@@ -8,9 +8,9 @@ import { shellWord } from '../../protocol/base/shell-word.ts'
 import type { Command, Context } from '../base/command.ts'
 import { CommandFailure, exitCodes, failure, usageFailure } from '../base/failure.ts'
 import { inLocalTime, jsonText } from '../base/output.ts'
-import { aboutText, type Flavor } from '../compat/batch/about.ts'
+import { aboutText, type Flavor } from '../compat/batch/version-help.ts'
 import { commandSets, ownSet } from '../compat/command-set.ts'
-import { helperName, libraryName, buildLibrary } from '../compat/drmaa/library.ts'
+import { buildLibrary, helperName, libraryName } from '../compat/drmaa/library.ts'
 import { compatNotes } from '../compat/notes.ts'
 
 const flavorNames = Object.keys(commandSets) as readonly Flavor[]

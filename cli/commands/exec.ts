@@ -6,7 +6,7 @@ import type { OptionTable } from '../base/arguments.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
 import { freshNonce } from '../base/user-key.ts'
-import { requestFromTask, homeOf, type JobHome } from '../jobs/job-home.ts'
+import { homeOf, requestFromTask, type JobHome } from '../jobs/job-home.ts'
 import { selectTask } from '../jobs/select-task.ts'
 
 const task: OptionTable = {
@@ -134,7 +134,11 @@ async function exchangeStreams(
       ...(leave && { leave }),
     }
     const args = { offset: at }
-    return requestFromTask<ExecResponse>(context, home, { verb: 'exec', wish: { exec: request }, args })
+    return requestFromTask<ExecResponse>(context, home, {
+      verb: 'exec',
+      wish: { exec: request },
+      args,
+    })
   }
   let isInterrupted = false
   const removeStopListener = terminal.onStop(() => (isInterrupted = true))

@@ -16,7 +16,7 @@ import {
   formatDirectiveError,
   type DirectiveError,
   type IgnoredDirective,
-} from '../../protocol/scripts/options/reading.ts'
+} from '../../protocol/scripts/options/parser-state.ts'
 import { siteDefaultsFile } from '../../protocol/scripts/site-defaults.ts'
 import { wrap, type Command, type Context } from '../base/command.ts'
 import { exitCodes } from '../base/failure.ts'
@@ -24,9 +24,9 @@ import { jsonText, table } from '../base/output.ts'
 import { userName } from '../base/user-key.ts'
 import {
   checkExpressions,
+  mergedOptions,
   readWork,
   ScriptRefused,
-  mergedOptions,
   type Work,
 } from '../submit/job-script.ts'
 import { preflightIfRunning, printNotes, type Preflight } from '../submit/preflight.ts'

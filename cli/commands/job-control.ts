@@ -3,10 +3,10 @@
 
 import { parseSiteName } from '../../protocol/base/ids.ts'
 import { nearest } from '../../protocol/base/nearest.ts'
-import { signalNames, type JobRequest, type JobAction } from '../../protocol/rules/jobs/request.ts'
+import { signalNames, type JobAction, type JobRequest } from '../../protocol/rules/jobs/request.ts'
 import type { Command } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
-import { filterOptions, runControl, controlOptions } from '../jobs/control-command.ts'
+import { controlOptions, filterOptions, runControl } from '../jobs/control-command.ts'
 
 const jobsUsage = ['[options] JOB...', '[options] --name NAME']
 const jobNotes =

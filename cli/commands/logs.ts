@@ -6,7 +6,13 @@ import { formatBytes } from '../../protocol/base/units.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, failure, usageFailure } from '../base/failure.ts'
 import { age, jsonText, plural, printable, table } from '../base/output.ts'
-import { requestFromTask, homeOf, type JobHome, type JobReader, type LogRequest } from '../jobs/job-home.ts'
+import {
+  homeOf,
+  requestFromTask,
+  type JobHome,
+  type JobReader,
+  type LogRequest,
+} from '../jobs/job-home.ts'
 import { jobName } from '../jobs/job-name.ts'
 import { selectTask } from '../jobs/select-task.ts'
 import { printBoth } from '../jobs/task-output.ts'

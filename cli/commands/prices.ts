@@ -1,7 +1,12 @@
 // `gridnode prices`: shows the price list of the local site or another site.
 
 import type { PricesResponse } from '../../node/http/api/prices.ts'
-import { guestsText, formatMultiplier, timeText, describePriceTerms } from '../../protocol/accounting/price-list.ts'
+import {
+  describePriceTerms,
+  formatMultiplier,
+  guestsText,
+  timeText,
+} from '../../protocol/accounting/price-list.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
 import { credits, jsonText, printable, table } from '../base/output.ts'

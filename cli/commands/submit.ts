@@ -33,10 +33,10 @@ import { jobDocument } from '../submit/job-request.ts'
 import {
   checkExpressions,
   directorySeen,
+  mergedOptions,
   readWork,
   refusedText,
   ScriptRefused,
-  mergedOptions,
   type Work,
 } from '../submit/job-script.ts'
 import { pathWarnings } from '../submit/path-warnings.ts'

@@ -2,8 +2,8 @@
 // wrapper directories from this table.
 
 import type { Context } from '../base/command.ts'
-import type { Flavor } from './batch/about.ts'
 import type { Dialect } from './batch/records.ts'
+import type { Flavor } from './batch/version-help.ts'
 import type { PbsFlavor } from './pbs/fields.ts'
 
 export type Run = (context: Context, args: readonly string[]) => Promise<number>

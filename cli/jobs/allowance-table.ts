@@ -3,7 +3,7 @@
 import type { AllowanceRow } from '../../node/http/api/users.ts'
 import type { Context } from '../base/command.ts'
 import { credits, table } from '../base/output.ts'
-import { lastDay, exhaustedText } from './allowance-text.ts'
+import { exhaustedText, lastDay } from './allowance-text.ts'
 
 export function allowanceTable(
   { terminal, style }: Context,

@@ -9,7 +9,7 @@ import { CommandFailure, exitCodes, usageFailure } from '../base/failure.ts'
 import { jsonText, printable } from '../base/output.ts'
 import { freshNonce, userName } from '../base/user-key.ts'
 import { allJobs, stateOption, type Filter } from './job-filter.ts'
-import { requestControl, homeOf, type RequestParams, type JobHome } from './job-home.ts'
+import { homeOf, requestControl, type JobHome, type RequestParams } from './job-home.ts'
 
 export const filterOptions: OptionTable = {
   name: { kind: 'value', value: 'NAME', help: 'select unfinished jobs with this name' },

@@ -12,7 +12,7 @@ import { namesSite, streamPaths, type StreamPaths } from '../../protocol/rules/j
 import type { Context } from '../base/command.ts'
 import { CommandFailure, exitCodes, failure } from '../base/failure.ts'
 import { liveLine, transferText } from '../base/progress.ts'
-import { truncatedError, fetchSmall, inBundles, isSmall } from './fetch-small.ts'
+import { fetchSmall, inBundles, isSmall, truncatedError } from './fetch-small.ts'
 import type { JobReader } from './job-home.ts'
 import { taskRowsOf } from './task-rows.ts'
 

@@ -42,7 +42,8 @@ export function passes(job: JobSummary, { name, state, site, queue, project }: F
     (state === undefined || job.state === state) &&
     (site === undefined || job.sites.some((one) => matchesSitePattern(site, one))) &&
     (queue === undefined || matchesNamePattern(queue, job.queue ?? '')) &&
-    (project === undefined || matchesNamePattern(projectKey(project), projectKey(job.project ?? '')))
+    (project === undefined ||
+      matchesNamePattern(projectKey(project), projectKey(job.project ?? '')))
   )
 }
 

@@ -173,7 +173,11 @@ export async function requestControl(
 export async function requestFromTask<T>(
   context: Context,
   home: Pick<JobHome, 'job' | 'site'>,
-  request: { readonly verb: 'peek' | 'exec'; readonly wish?: RequestParams; readonly args: AskArgs },
+  request: {
+    readonly verb: 'peek' | 'exec'
+    readonly wish?: RequestParams
+    readonly args: AskArgs
+  },
 ): Promise<T> {
   return requestValue<T>(context, { site: home.site, job: home.job, ...request })
 }

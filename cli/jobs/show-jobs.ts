@@ -31,7 +31,7 @@ import { allowanceText } from './allowance-text.ts'
 import { failuresText } from './failure-text.ts'
 import type { JobHome } from './job-home.ts'
 import { homeByIdOrName } from './job-lookup.ts'
-import { adviceLines, returnedTasksText, paintState, tasksText } from './job-text.ts'
+import { adviceLines, paintState, returnedTasksText, tasksText } from './job-text.ts'
 import { taskRowsOf } from './task-rows.ts'
 import { unreturnedText } from './unreturned-text.ts'
 

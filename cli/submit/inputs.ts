@@ -28,11 +28,11 @@ import {
 } from '../../protocol/rules/jobs/file-attributes.ts'
 import {
   describeStageRefusal,
-  pathErrorTexts,
   manifestOf,
   packedSizeOf,
   packTree,
   pathErrorOf,
+  pathErrorTexts,
   type Manifest,
   type ManifestFile,
 } from '../../protocol/rules/jobs/manifest.ts'

@@ -20,9 +20,9 @@ import {
   type JobOptions,
 } from '../../protocol/scripts/options/job-options.ts'
 import { ownOptionNames, readOwnOption } from '../../protocol/scripts/options/native-options.ts'
-import type { DirectiveError } from '../../protocol/scripts/options/reading.ts'
+import type { DirectiveError } from '../../protocol/scripts/options/parser-state.ts'
 import { splitWords } from '../../protocol/scripts/options/script-lines.ts'
-import { promptsOf, promptErrors } from '../../protocol/scripts/site-templates.ts'
+import { promptErrors, promptsOf } from '../../protocol/scripts/site-templates.ts'
 import type { Arguments } from '../base/arguments.ts'
 import { readAtMost, type BoundedRead } from '../base/bounded-read.ts'
 import type { Context } from '../base/command.ts'

@@ -153,10 +153,7 @@ export function reasonsText({
 }
 
 /** Creates the error for a quote without plans, with a suggested fix. */
-export function noPlan(
-  { document, constraints }: QuotedJob,
-  response: QuoteResponse,
-): Error {
+export function noPlan({ document, constraints }: QuotedJob, response: QuoteResponse): Error {
   const { sites, tasks, madeEpochMs } = response
   const bids = sites.filter(isBidder)
   if (bids.length === 0) {

@@ -11,10 +11,10 @@ import { jobDocument } from './job-request.ts'
 import {
   checkExpressions,
   directorySeen,
+  mergedOptions,
   readWork,
   refusedText,
   ScriptRefused,
-  mergedOptions,
 } from './job-script.ts'
 import { quotedTimes } from './plan-selection.ts'
 import { preflight, printNotes } from './preflight.ts'

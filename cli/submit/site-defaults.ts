@@ -16,7 +16,10 @@ export function siteDefaults(directory: string): JobOptions {
     const { code, message } = error as NodeJS.ErrnoException
     // If the user cannot enter the data directory, the first request to the daemon reports that.
     if (code === 'ENOENT' || code === 'ENOTDIR' || blockedDirectory(path) !== undefined) return {}
-    throw failure('bad_defaults', code === 'EACCES' ? explainReadDenial(path) : `${path}: ${message}`)
+    throw failure(
+      'bad_defaults',
+      code === 'EACCES' ? explainReadDenial(path) : `${path}: ${message}`,
+    )
   }
   const read = readSiteDefaults(text)
   if (read.ok) return read.value

@@ -4,7 +4,7 @@
 import { statSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Config } from '../config/config.ts'
-import { socketGate } from '../http/browser-gateway.ts'
+import { socketGate } from '../http/authentication.ts'
 import { adminSocketName, socketName, startServer } from '../http/server.ts'
 import { grantAccess } from '../site/directory-access.ts'
 import type { Logger } from '../system/logger.ts'

@@ -26,7 +26,10 @@ export interface SubmissionParts {
   readonly loop: Loop
   readonly chunks: ChunkStore
   readonly watchers: Watchers
-  readonly people: Pick<Users, 'checkNotRevoked' | 'checkProven' | 'checkMembership' | 'allowanceOf'>
+  readonly people: Pick<
+    Users,
+    'checkNotRevoked' | 'checkProven' | 'checkMembership' | 'allowanceOf'
+  >
   /**
    * Whether the caller may be an account other than the daemon's, so that its user name must be
    * proven [NAME-1].

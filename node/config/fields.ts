@@ -35,7 +35,11 @@ export interface KeyNotes {
 type MoreNotes = Pick<KeyNotes, 'otherwise' | 'example'>
 
 /** Defines a required key, or a section whose keys the administrator chooses. */
-export function requiredKey<T>(description: string, value: Field<T>, notes: MoreNotes = {}): Field<T> {
+export function requiredKey<T>(
+  description: string,
+  value: Field<T>,
+  notes: MoreNotes = {},
+): Field<T> {
   return v.pipe(value, v.metadata({ means: description, ...notes })) as Field<T>
 }
 

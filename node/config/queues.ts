@@ -68,10 +68,14 @@ export const queueSchema = v.strictObject({
   tasks_per_user: count('Maximum number of tasks placed at one time per user.', 10_000_000),
   tasks_per_job: count('Maximum number of tasks placed at one time per job.', 10_000_000),
   cores_per_task: count('Maximum number of cores per task.', 65_536),
-  walltime: optionalKey('Maximum walltime of a task.', fields.seconds({ min: 1, max: yearSeconds }), {
-    otherwise: 'no limit',
-    example: '"12h"',
-  }),
+  walltime: optionalKey(
+    'Maximum walltime of a task.',
+    fields.seconds({ min: 1, max: yearSeconds }),
+    {
+      otherwise: 'no limit',
+      example: '"12h"',
+    },
+  ),
   hours: key(
     'Hours during which tasks of this queue are placed, such as "mon-fri 18:00-08:00" or ' +
       '"sat,sun", in site.time_zone.',

@@ -8,7 +8,7 @@ import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { gzipSync } from 'node:zlib'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
-import type { PageFile } from '../http/browser-gateway.ts'
+import type { PageFile } from '../http/authentication.ts'
 import { buildPage, type PageScripts } from './page-build.ts'
 
 const root = fileURLToPath(new URL('../../', import.meta.url))

@@ -6,7 +6,11 @@ import { posix } from 'node:path'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import { parseHash, type Hash } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
-import { newParentOutputs, withParentOutputs, type ParentOutput } from '../../protocol/machine/home/inherited-inputs.ts'
+import {
+  newParentOutputs,
+  withParentOutputs,
+  type ParentOutput,
+} from '../../protocol/machine/home/inherited-inputs.ts'
 import { documentNow } from '../../protocol/machine/model/current-job.ts'
 import type { Effect } from '../../protocol/machine/model/effects.ts'
 import { openInheritance, type Past } from '../../protocol/rules/jobs/inherit.ts'

@@ -19,12 +19,12 @@ import type { Logger } from '../system/logger.ts'
 import { sliceDemand } from './slice-demand.ts'
 import {
   encodeProjectResponse,
-  queryProject,
   parseProjectRequest,
+  queryProject,
   type ProjectRequest,
   type ProjectResponse,
 } from './slice-request.ts'
-import { readUsageReport, usagePrefix, usageReporter, usageAcknowledged } from './usage-reports.ts'
+import { readUsageReport, usageAcknowledged, usagePrefix, usageReporter } from './usage-reports.ts'
 
 /** Interval at which the site checks whether a request is due. */
 const pollMs = 5_000

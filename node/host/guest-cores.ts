@@ -8,8 +8,8 @@
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
 import type {
-  ControlRefusal,
   ControlAction,
+  ControlRefusal,
   Driver,
   EndedTask,
   Observation,

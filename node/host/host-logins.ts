@@ -1,7 +1,7 @@
 // Caches the login environments of a host's accounts, because a login shell may take seconds.
 
 import type { Driver, LocalAccount } from '../scheduler/driver.ts'
-import { ownEnvironment } from '../scheduler/processes/own-environment.ts'
+import { ownEnvironment } from '../scheduler/processes/inherited-environment.ts'
 import { clock } from '../system/clock.ts'
 import { messageOf } from '../system/failure.ts'
 import type { Logger } from '../system/logger.ts'

@@ -61,7 +61,11 @@ export function startName(document: JobDocument): string {
  *
  * @throws the errors of `Workspace.place`
  */
-export async function createTaskDirectories(storage: Storage, given: DirectoryPlan, signal: AbortSignal): Promise<void> {
+export async function createTaskDirectories(
+  storage: Storage,
+  given: DirectoryPlan,
+  signal: AbortSignal,
+): Promise<void> {
   const plan = { ...given, manifest: initialFiles(given, clock.now()) }
   const { tranche, account } = plan
   if (!account || !usesSudo()) return createAll(storage, plan, signal)
@@ -81,7 +85,11 @@ export async function createTaskDirectories(storage: Storage, given: DirectoryPl
   }
 }
 
-async function createAll(storage: Storage, plan: DirectoryPlan, signal: AbortSignal): Promise<void> {
+async function createAll(
+  storage: Storage,
+  plan: DirectoryPlan,
+  signal: AbortSignal,
+): Promise<void> {
   const left = await createSmall(storage, plan, signal)
   await inParallel(left, concurrency, async (task) => {
     signal.throwIfAborted()
@@ -179,7 +187,11 @@ async function createOne(
   await workspace.changeOwner(directory, account)
 }
 
-function scriptsOf({ document, environment, isBatchHost = false }: DirectoryPlan): Map<string, string> {
+function scriptsOf({
+  document,
+  environment,
+  isBatchHost = false,
+}: DirectoryPlan): Map<string, string> {
   const refusesSubmissions = isBatchHost && !hasPreface(document)
   return scriptFiles(document.script, environment, { refusesSubmissions })
 }
@@ -188,7 +200,12 @@ function scriptsOf({ document, environment, isBatchHost = false }: DirectoryPlan
  * Returns a function that generates a task's preface, which sets the dialect's variables and runs
  * the script.
  */
-function prefaces({ document, job, tranche, site }: DirectoryPlan): (task: number) => string | undefined {
+function prefaces({
+  document,
+  job,
+  tranche,
+  site,
+}: DirectoryPlan): (task: number) => string | undefined {
   if (!hasPreface(document)) return () => undefined
   const tasks: Ranges = parseRanges(document.tasks, { last: limits.taskNumberMax }) ?? []
   const { home, restarts } = tranche

@@ -6,7 +6,7 @@ import { isPossibleVariable, isSessionVariable } from '../../protocol/rules/jobs
 import { looksSecret } from '../../protocol/rules/jobs/secret-variables.ts'
 import { SchedulerFailure, type LocalAccount } from '../scheduler/driver.ts'
 import { run } from '../scheduler/processes/exec.ts'
-import { ownEnvironment } from '../scheduler/processes/own-environment.ts'
+import { ownEnvironment } from '../scheduler/processes/inherited-environment.ts'
 import { accountArguments } from '../scheduler/processes/switch-account.ts'
 import { isSiteVariable } from './task-environment.ts'
 

@@ -257,7 +257,9 @@ export function openTaskAccess({ loop, workspace, driver }: TaskAccessParts): Ta
   return {
     handles: (request) => request.startsWith(taskRequestPrefix),
     async answer(from, request) {
-      const value = decode(request.slice(taskRequestPrefix.length), { bytesMax: 2 * requestBytesMax })
+      const value = decode(request.slice(taskRequestPrefix.length), {
+        bytesMax: 2 * requestBytesMax,
+      })
       const params = value.ok ? shaped(requestShape, value.value) : value
       if (!params.ok) return encode(refused(params.refusal.detail))
       const { tranche, task } = params.value

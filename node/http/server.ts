@@ -16,7 +16,7 @@ import { openCounters, type Counters } from '../system/counters.ts'
 import { codeOf, messageOf, Problem } from '../system/failure.ts'
 import { http } from '../system/http.ts'
 import type { Logger } from '../system/logger.ts'
-import type { Gate } from './browser-gateway.ts'
+import type { Gate } from './authentication.ts'
 import { authorize, callerName } from './caller.ts'
 import type { Endpoint } from './endpoint.ts'
 import {
@@ -24,8 +24,8 @@ import {
   rawRefusal,
   readBody,
   StalledReader,
-  writeResponse,
   writeRefusal,
+  writeResponse,
   type BodyBudget,
 } from './exchange.ts'
 import type { ApiReason, ApiRefusal, Reply } from './refusal.ts'
@@ -239,7 +239,12 @@ async function serveOne(
     }
   } catch (error) {
     const expected = disconnected.signal.aborted || shared.stopping.signal.aborted
-    await onFailure(shared, { request, response, error, isDisconnected: expected || response.destroyed })
+    await onFailure(shared, {
+      request,
+      response,
+      error,
+      isDisconnected: expected || response.destroyed,
+    })
   }
 }
 

@@ -88,7 +88,8 @@ export function openLanes(width: number, logger: Logger): Lanes {
     async stop() {
       stopping = true
       waiting.length = 0
-      for (const { controller } of known.values()) controller.abort(new Error('the daemon is stopping'))
+      for (const { controller } of known.values())
+        controller.abort(new Error('the daemon is stopping'))
       await Promise.all(running)
     },
   }

@@ -6,7 +6,7 @@
 
 import type { JobId } from '../../protocol/base/ids.ts'
 import { rangesSize } from '../../protocol/base/ranges.ts'
-import { priceForTask, loadFactor, postedPrices } from '../../protocol/machine/host/prices.ts'
+import { loadFactor, postedPrices, priceForTask } from '../../protocol/machine/host/prices.ts'
 import type { Turn } from '../../protocol/machine/model/turn.ts'
 import { smallTask } from '../../protocol/rules/market/prices.ts'
 import { counterGroups } from '../http/api/counter-table.ts'

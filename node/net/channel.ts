@@ -15,8 +15,8 @@ import { toHex } from '../../protocol/base/crypto.ts'
 import { clock } from '../system/clock.ts'
 import { entropy } from '../system/entropy.ts'
 import { failure } from './failure.ts'
-import { openInbox, type OnRead } from './inbox.ts'
 import type { NetBounds } from './limits.ts'
+import { openInbox, type OnRead } from './receive-buffer.ts'
 import type { Channel } from './socket-pipe.ts'
 
 const nameBytes = 16

@@ -72,7 +72,11 @@ export function clientOf(parts: ClientParts): Pick<Network, 'request' | 'fetch'>
         if (!link) held = await bulk.acquire(peer, signal)
         const connection = link?.connection ?? held!.connection
         const stream = await openStream(connection, protocols.request, signal)
-        return await sendRequest(stream, text, { bounds, responseBytesMax: bounds.requestBytes, signal })
+        return await sendRequest(stream, text, {
+          bounds,
+          responseBytesMax: bounds.requestBytes,
+          signal,
+        })
       } catch (error) {
         counters.add('requestsFailed')
         if (caller?.aborted) throw failure('aborted', `the request to ${to} was aborted`, error)

@@ -48,7 +48,11 @@ export interface SendRequestOptions {
 }
 
 /** Sends a request on a new stream, returns the response and closes the stream. @throws Failure */
-export async function sendRequest(stream: Stream, request: string, options: SendRequestOptions): Promise<string> {
+export async function sendRequest(
+  stream: Stream,
+  request: string,
+  options: SendRequestOptions,
+): Promise<string> {
   const { bounds, signal } = options
   const pipe = openPipe(stream, bounds)
   const stop = (): void => pipe.abort(failure('aborted', 'the client aborted', signal.reason))

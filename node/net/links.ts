@@ -299,7 +299,10 @@ export function openLinks(options: LinksOptions): Links {
     try {
       counters.add('dials')
       connection = await options.dial(known, opening.controller.signal)
-      const signal = AbortSignal.any([opening.controller.signal, clock.deadline(bounds.handshakeMs)])
+      const signal = AbortSignal.any([
+        opening.controller.signal,
+        clock.deadline(bounds.handshakeMs),
+      ])
       const stream = await connection.newStream(options.protocol, { signal })
       const pipe = openPipe(stream, bounds)
       const stop = (): void => pipe.abort(failure('aborted', 'the message stream was abandoned'))

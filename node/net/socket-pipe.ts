@@ -4,9 +4,9 @@
 import type { Socket } from 'node:net'
 import { clock } from '../system/clock.ts'
 import { failure } from './failure.ts'
-import type { Inbox } from './inbox.ts'
 import type { NetBounds } from './limits.ts'
 import type { PipeEnd, ReadingPipe, WritingPipe } from './pipe.ts'
+import type { Inbox } from './receive-buffer.ts'
 
 const empty = new Uint8Array(0)
 /** A reader is woken once this many bytes are available, rather than for each TLS record. */

@@ -14,7 +14,7 @@ import type { MemberKeys } from '../../protocol/rules/ledger/tables.ts'
 import { StoreError } from '../store/store-error.ts'
 import { Problem } from '../system/failure.ts'
 import { createFile, syncDirectory } from '../system/files.ts'
-import { keyPath, generateKey, readKey, type Keys, type runningKeyUses } from './identity.ts'
+import { generateKey, keyPath, readKey, type Keys, type runningKeyUses } from './identity.ts'
 
 const noteName = 'renewal'
 const keysDirectoryName = 'keys'

@@ -14,9 +14,9 @@ import type { Signer } from '../../protocol/base/note.ts'
 import { draft, type Draft } from '../../protocol/base/tables.ts'
 import {
   endWork,
+  logRenewal,
   sealEpoch,
   sealRotation,
-  logRenewal,
 } from '../../protocol/machine/federation/restore.ts'
 import type { CoreTables } from '../../protocol/machine/model/tables.ts'
 import { describeLedgerRefusal, type LedgerRefusal } from '../../protocol/rules/ledger/refusal.ts'
@@ -30,7 +30,7 @@ import { clock } from '../system/clock.ts'
 import { Problem } from '../system/failure.ts'
 import { databaseName } from './enroll.ts'
 import { keyPath, readKey } from './identity.ts'
-import { storeRingNote, openRing, readRings } from './key-rings.ts'
+import { openRing, readRings, storeRingNote } from './key-rings.ts'
 import { acquireLock } from './lock.ts'
 
 /** The path of a key file, its contents, or the key itself. */

@@ -28,13 +28,19 @@ import { formatBytes } from '../../protocol/base/units.ts'
 import type { ManifestFile } from '../../protocol/rules/jobs/manifest.ts'
 import { clock } from '../system/clock.ts'
 import { codeOf } from '../system/failure.ts'
-import { openCheckedChunks, type CheckedChunks } from './checked-chunks.ts'
 import { openChunkOwners } from './chunk-owners.ts'
 import { readAll, writeAll } from './confined.ts'
 import { inParallel, openBufferPool, type BufferPool } from './parallel.ts'
-import type { WriteChunk, WrittenChunk, ReadChunk, TouchChunk, TouchedChunk } from './small-chunks.ts'
+import type {
+  ReadChunk,
+  TouchChunk,
+  TouchedChunk,
+  WriteChunk,
+  WrittenChunk,
+} from './small-chunks.ts'
 import { smallChunkBytes, splitFile } from './split-file.ts'
 import { spoolFull, StagingError, writeError } from './staging-error.ts'
+import { openCheckedChunks, type CheckedChunks } from './verified-chunks.ts'
 
 export interface ChunkStoreOptions {
   readonly directory: string

@@ -2,7 +2,7 @@
 // parent's handle and must not be a link.
 
 import { lstat, opendir, type FileHandle } from 'node:fs/promises'
-import { pathErrorTexts, pathErrorOf } from '../../protocol/rules/jobs/manifest.ts'
+import { pathErrorOf, pathErrorTexts } from '../../protocol/rules/jobs/manifest.ts'
 import { codeOf } from '../system/failure.ts'
 import {
   below,

@@ -4,8 +4,8 @@
 
 import { reservedName } from '../../protocol/rules/jobs/manifest.ts'
 import {
-  enterName,
   canPrune,
+  enterName,
   matchAtRoot,
   matchingPatterns,
   type MatchState,
@@ -27,10 +27,14 @@ export interface OutputFilter {
   missing(): string[]
 }
 
-export function openOutputFilter(patterns: readonly OutputPattern[], streams: boolean): OutputFilter {
+export function openOutputFilter(
+  patterns: readonly OutputPattern[],
+  streams: boolean,
+): OutputFilter {
   const states = openMatchStates(patterns)
   const used = new Set<number>()
-  const matching = (path: string, kind: Kind): number[] => matchingPatterns(patterns, states.of(path), kind)
+  const matching = (path: string, kind: Kind): number[] =>
+    matchingPatterns(patterns, states.of(path), kind)
   return {
     enters: (path) => path !== reservedName && !canPrune(states.of(path)),
     takes: (path, kind) =>

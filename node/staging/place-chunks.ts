@@ -11,9 +11,9 @@ import { below, type Opened } from './confined.ts'
 import { readChunk } from './small-chunks.ts'
 import {
   directoryIn,
-  openScoped,
   ensureDirectory,
   NotSmall,
+  openScoped,
   setTime,
   tryFastPath,
   writeAll,
@@ -61,7 +61,11 @@ export function placeChunks(root: Opened, { tranche, task, files }: PlaceChunks)
   return [...left]
 }
 
-function inside(at: ScopedDescriptor, [name, ...others]: readonly string[], work: (at: ScopedDescriptor) => void): void {
+function inside(
+  at: ScopedDescriptor,
+  [name, ...others]: readonly string[],
+  work: (at: ScopedDescriptor) => void,
+): void {
   if (name === undefined) return work(at)
   ensureDirectory(at, name)
   using next = directoryIn(at, name)

@@ -12,7 +12,14 @@ import { streamNames } from '../../protocol/rules/jobs/results.ts'
 import { codeOf } from '../system/failure.ts'
 import { below, O_PATH, pathOf, type Opened } from './confined.ts'
 import { openOutputFilter, type OutputFilter } from './output-filter.ts'
-import { directoryIn, openScoped, NotSmall, readSmallFile, tryFastPath, type ScopedDescriptor } from './small-files.ts'
+import {
+  directoryIn,
+  NotSmall,
+  openScoped,
+  readSmallFile,
+  tryFastPath,
+  type ScopedDescriptor,
+} from './small-files.ts'
 import { walkEntriesMax } from './walk.ts'
 
 export interface CollectPart {

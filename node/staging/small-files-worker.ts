@@ -4,14 +4,14 @@ import { parentPort, workerData } from 'node:worker_threads'
 import { placeChunks, type PlaceChunks } from './place-chunks.ts'
 import { openResultParts, type CollectPart, type ResultPart } from './result-parts.ts'
 import {
-  writeChunk,
   readChunk,
   touchChunk,
-  type WriteChunk,
-  type WrittenChunk,
+  writeChunk,
   type ReadChunk,
   type TouchChunk,
   type TouchedChunk,
+  type WriteChunk,
+  type WrittenChunk,
 } from './small-chunks.ts'
 import {
   collectSmall,

@@ -8,7 +8,7 @@
 import type { Dir, Stats } from 'node:fs'
 import { opendir, readlink, type FileHandle } from 'node:fs/promises'
 import { limits } from '../../protocol/base/limits.ts'
-import { pathErrorTexts, pathErrorOf } from '../../protocol/rules/jobs/manifest.ts'
+import { pathErrorOf, pathErrorTexts } from '../../protocol/rules/jobs/manifest.ts'
 import type { UnreturnedReason } from '../../protocol/rules/jobs/unreturned.ts'
 import { codeOf } from '../system/failure.ts'
 import { below, isWithin, openAny, openFollowing, pathOf, realPathOf } from './confined.ts'

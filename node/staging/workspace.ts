@@ -93,7 +93,10 @@ export interface Workspace {
     range: { offset: number; bytesMax: number },
   ): Promise<InspectedPath>
   /** Transfers ownership of a job's directory and its contents to an account. Requires root. */
-  changeOwner(directory: string, account: { readonly uid: number; readonly gid: number }): Promise<void>
+  changeOwner(
+    directory: string,
+    account: { readonly uid: number; readonly gid: number },
+  ): Promise<void>
   /** Removes a job's directory, and the tranche's directory once it is empty. Idempotent. */
   remove(directory: string): Promise<void>
   removeTasks(trancheId: TrancheId, tasks: readonly number[]): Promise<void>
@@ -258,7 +261,8 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
       opened(directory, (handle) =>
         peekFile(handle, stream, { offset, bytesMax: Math.min(bytesMax, peekBytesMax) }),
       ),
-    inspect: (directory, path, range) => opened(directory, (handle) => inspectPath(handle, path, range)),
+    inspect: (directory, path, range) =>
+      opened(directory, (handle) => inspectPath(handle, path, range)),
     async changeOwner(directory, account) {
       // The account must be able to reach its directory, but not to list the others.
       await chmod(pathOf(root), 0o711)

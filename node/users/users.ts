@@ -39,7 +39,7 @@ import { openGroups } from './groups.ts'
 import { checkUserName } from './login-names.ts'
 import { readLoginProof, removeStrayFiles } from './login-proof.ts'
 import { projectRows } from './project-rows.ts'
-import { removeUser, holdJobsOfFormerMembers } from './remove-user.ts'
+import { holdJobsOfFormerMembers, removeUser } from './remove-user.ts'
 import { isSshSigned } from './ssh-proof.ts'
 
 const nonceMs = 60_000

@@ -14,7 +14,13 @@ export interface TaskTotals {
   readonly amount: bigint
 }
 
-export function failedTaskCost({ tasks, failed, coreSeconds, failedSeconds, amount }: TaskTotals): bigint {
+export function failedTaskCost({
+  tasks,
+  failed,
+  coreSeconds,
+  failedSeconds,
+  amount,
+}: TaskTotals): bigint {
   if (failed === 0 || tasks === 0) return 0n
   return failedSeconds === undefined || coreSeconds === 0
     ? mulDivDown(amount, BigInt(failed), BigInt(tasks))

@@ -29,8 +29,8 @@ import type {
   HistoryEvent,
   HoldHistory,
   PairSums,
-  StatementRef,
   Settled,
+  StatementRef,
 } from './history-types.ts'
 
 export type {
@@ -205,7 +205,11 @@ function abandonHold(
   return hold ? [{ kind: 'ended', said, hold: { ...hold, state: kind } }] : []
 }
 
-function claim(accounts: Accounts, usage: StatementOf<'usage'>, said: StatementRef): HistoryEvent[] {
+function claim(
+  accounts: Accounts,
+  usage: StatementOf<'usage'>,
+  said: StatementRef,
+): HistoryEvent[] {
   const hold = accounts.holds.get(usage.hold)
   if (!hold) return []
   const { amount, final, tasks, core_s, gib_s } = usage
@@ -226,7 +230,11 @@ function claim(accounts: Accounts, usage: StatementOf<'usage'>, said: StatementR
   return [event, ...move(accounts, answered, said, newClaim)]
 }
 
-function accept(accounts: Accounts, statement: StatementOf<'accept'>, at: StatementRef): HistoryEvent[] {
+function accept(
+  accounts: Accounts,
+  statement: StatementOf<'accept'>,
+  at: StatementRef,
+): HistoryEvent[] {
   const hold = accounts.holds.get(statement.hold)
   const from = hold?.claims.findIndex(({ said: { sid } }) => sid === statement.usage) ?? -1
   const cited = hold?.claims[from]
@@ -251,7 +259,11 @@ function dispute(
 /**
  * Records an amount that the home accepted. `response` is set if it covers the entire final usage.
  */
-function byHome(hold: HoldHistory, amount: bigint, response: StatementRef | undefined): HoldHistory {
+function byHome(
+  hold: HoldHistory,
+  amount: bigint,
+  response: StatementRef | undefined,
+): HoldHistory {
   return {
     ...hold,
     acceptedByHome: larger(hold.acceptedByHome, amount),
@@ -304,7 +316,12 @@ function limitRequested(
 }
 
 /** Recomputes a hold's accepted amount, stores the hold, and returns the resulting events. */
-function move(accounts: Accounts, hold: HoldHistory, said: StatementRef, cited: Claim): HistoryEvent[] {
+function move(
+  accounts: Accounts,
+  hold: HoldHistory,
+  said: StatementRef,
+  cited: Claim,
+): HistoryEvent[] {
   const accepted = larger(hold.accepted, larger(hold.acceptedByHome, hold.ruled?.amount ?? 0n))
   const moved = microcredits(accepted - hold.accepted)
   const isDone = hold.asks !== undefined && accepted >= hold.asks
@@ -323,7 +340,11 @@ function move(accounts: Accounts, hold: HoldHistory, said: StatementRef, cited: 
   return events
 }
 
-function settle(accounts: Accounts, statement: StatementOf<'settle'>, at: StatementRef): HistoryEvent[] {
+function settle(
+  accounts: Accounts,
+  statement: StatementOf<'settle'>,
+  at: StatementRef,
+): HistoryEvent[] {
   if (statement.side === 'offer') {
     const { amount, reference } = statement
     const [debtor, creditor] =

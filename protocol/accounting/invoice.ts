@@ -16,8 +16,8 @@ import type {
   HistoryEvent,
   HoldHistory,
   PairSums,
-  StatementRef,
   Settled,
+  StatementRef,
 } from './history.ts'
 
 /** Maximum number of lines in an invoice. A shorter period yields fewer lines. */

@@ -9,7 +9,7 @@ import { directionOf, type Logged } from '../rules/ledger/ledger.ts'
 import { everybody, type PairStatement } from '../rules/ledger/statement.ts'
 import { onCharter, onGrantRequested, onPolicyRequested } from './federation/charter.ts'
 import * as peers from './federation/members.ts'
-import { storeVerifiedOffer, storeOffer } from './federation/offers.ts'
+import { storeOffer, storeVerifiedOffer } from './federation/offers.ts'
 import { onPeerUp as quietOnUp, onReconciled } from './federation/reconcile.ts'
 import * as recovery from './federation/recovery.ts'
 import { onSliceRequested, onUsageReported } from './federation/slices.ts'
@@ -40,10 +40,9 @@ import { onContractClosed, onContractOffer } from './host/contracts.ts'
 import { onGuestsEndRequested } from './host/guests.ts'
 import { onHeartbeatAck, onHomeUp } from './host/heartbeat.ts'
 import { reportMarked } from './host/reports.ts'
-import { onControl, onCommandDone, onCommandFailed } from './host/task-control.ts'
+import { onCommandDone, onCommandFailed, onControl } from './host/task-control.ts'
 import { onTaskCollected, onTaskCollectFailed, onTasksObserved } from './host/tasks.ts'
 import {
-  returnHeldTranche,
   onAck,
   onDocuments,
   onStaged,
@@ -51,6 +50,7 @@ import {
   onSubmitFailed,
   onSubmitRefused,
   onSubmitted,
+  returnHeldTranche,
 } from './host/tranches.ts'
 import * as days from './ledger/daily.ts'
 import { deliver } from './ledger/delivery.ts'

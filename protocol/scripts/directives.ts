@@ -8,7 +8,6 @@ import { readGridEngine } from './grid-engine/script.ts'
 import { readLsf } from './lsf/script.ts'
 import { joinJobOptions, overrideJobOptions, type JobOptions } from './options/job-options.ts'
 import { ownOptionAliases, ownOptionNames, readOwnOption } from './options/native-options.ts'
-import { isPromptLine, readPromptLine } from './options/prompts.ts'
 import {
   addError,
   applyOption,
@@ -22,13 +21,14 @@ import {
   type Reading,
   type Setting,
   type SubmitSwitches,
-} from './options/reading.ts'
+} from './options/parser-state.ts'
+import { isPromptLine, readPromptLine } from './options/prompts.ts'
 import { firstCommandLine, otherDashes, splitWords } from './options/script-lines.ts'
 import { pbsFlavor, readPbs } from './pbs/script.ts'
 import { readSlurm } from './slurm/script.ts'
 
-export { formatDirectiveError } from './options/reading.ts'
-export type { DirectiveError, IgnoredDirective, NodeSize } from './options/reading.ts'
+export { formatDirectiveError } from './options/parser-state.ts'
+export type { DirectiveError, IgnoredDirective, NodeSize } from './options/parser-state.ts'
 
 export interface Directives {
   readonly options: JobOptions
@@ -99,7 +99,11 @@ export function readDirectives(
   }
   const reading = dialect === undefined ? newReading() : readersOf[dialect](input)
   ignoreForeignDirectives(reading, script, dialect)
-  return finishReading(reading, { grid: readGrid(script), dialect, overrides: readOptions.overrides ?? {} })
+  return finishReading(reading, {
+    grid: readGrid(script),
+    dialect,
+    overrides: readOptions.overrides ?? {},
+  })
 }
 
 /** Parses only a command line, to find the script that it refers to. */
@@ -138,7 +142,8 @@ function finishReading(
   const byLine = <T extends { readonly line: number }>(all: readonly T[]): T[] =>
     all.toSorted((a, b) => a.line - b.line)
   const overrides = overrideJobOptions(joinJobOptions(grid.options), said)
-  const isOverridden = ({ unless }: OverridableError): boolean => unless.some((key) => key in overrides)
+  const isOverridden = ({ unless }: OverridableError): boolean =>
+    unless.some((key) => key in overrides)
   const overridden = reading.open.filter(isOverridden)
   const left = reading.open.filter((fault) => !isOverridden(fault))
   const faults = [...reading.faults, ...left, ...grid.faults]

@@ -1,7 +1,7 @@
 // Detects invisible characters that make a script unusable: a byte order mark, or line endings that
 // shells do not recognize.
 
-import type { DirectiveError } from './options/reading.ts'
+import type { DirectiveError } from './options/parser-state.ts'
 
 /** The second alternative is the mark in a script that is decoded as one character per byte. */
 const byteOrderMark = /^(?:\ufeff|\u00ef\u00bb\u00bf)/

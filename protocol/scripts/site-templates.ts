@@ -2,7 +2,12 @@
 // provides to all users, as `templates/NAME.sh` in the site's data directory.
 
 import { compareBytes } from '../base/ids.ts'
-import { isPromptLine, readPromptLine, checkPromptValue, type PromptLine } from './options/prompts.ts'
+import {
+  checkPromptValue,
+  isPromptLine,
+  readPromptLine,
+  type PromptLine,
+} from './options/prompts.ts'
 import { firstCommandLine } from './options/script-lines.ts'
 
 export const templatesDirectory = 'templates'

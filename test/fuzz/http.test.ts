@@ -3,7 +3,7 @@
 
 import { connect } from 'node:net'
 import { join } from 'node:path'
-import { socketGate } from '../../node/http/browser-gateway.ts'
+import { socketGate } from '../../node/http/authentication.ts'
 import { startServer } from '../../node/http/server.ts'
 import type { Logger } from '../../node/system/logger.ts'
 import { assert, suite } from '../harness.ts'

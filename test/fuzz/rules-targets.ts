@@ -28,12 +28,12 @@ import {
   withoutLinkCopies,
 } from '../../protocol/rules/jobs/manifest.ts'
 import {
-  enterName,
   canPrune,
+  enterName,
   matchAtRoot,
+  matchingPatterns,
   matchOutputs,
   parseOutputPatterns,
-  matchingPatterns,
 } from '../../protocol/rules/jobs/output-patterns.ts'
 import { compileRequirement } from '../../protocol/rules/jobs/requirements.ts'
 import { formatDigestRecord, readDigestRecord } from '../../protocol/rules/ledger/digest.ts'
@@ -44,18 +44,18 @@ import {
   readEvidence,
 } from '../../protocol/rules/ledger/evidence.ts'
 import {
-  encodeJoinResponse,
   encodeJoinRequest,
+  encodeJoinResponse,
   formatJoinToken,
   parseJoinToken,
   readAddresses,
-  readJoinResponse,
   readJoinRequest,
+  readJoinResponse,
 } from '../../protocol/rules/ledger/membership.ts'
 import { readRuling, sealRuling } from '../../protocol/rules/ledger/ruling.ts'
 import { loadLedger } from '../../protocol/rules/ledger/snapshot.ts'
 import { parseStatement } from '../../protocol/rules/ledger/statement.ts'
-import { readAnnouncement, ineligibilityOf } from '../../protocol/rules/market/announce.ts'
+import { ineligibilityOf, readAnnouncement } from '../../protocol/rules/market/announce.ts'
 import { readBidResponse } from '../../protocol/rules/market/bid.ts'
 import {
   trancheCommitment,

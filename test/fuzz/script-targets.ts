@@ -4,7 +4,11 @@
 import { limits } from '../../protocol/base/limits.ts'
 import { dialects } from '../../protocol/rules/jobs/job.ts'
 import { streamPaths } from '../../protocol/rules/jobs/output-paths.ts'
-import { formatDirectiveError, readArguments, readDirectives } from '../../protocol/scripts/directives.ts'
+import {
+  formatDirectiveError,
+  readArguments,
+  readDirectives,
+} from '../../protocol/scripts/directives.ts'
 import { layoutError } from '../../protocol/scripts/options/node-layout.ts'
 import { demand } from './demand.ts'
 import type { Target } from './target.ts'

@@ -1,6 +1,11 @@
 // The routing of requests from other sites to the handlers that services have registered.
 
-import { jobRequestPrefix, isJobRequest, openServing, type ServingParts } from '../../node/serving.ts'
+import {
+  isJobRequest,
+  jobRequestPrefix,
+  openServing,
+  type ServingParts,
+} from '../../node/serving.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { assert, suite } from '../harness.ts'
 

@@ -14,9 +14,9 @@ import { debtAgeText, openDebtAges } from '../../accounting/debt-ages.ts'
 import { billingOption, invoiceTerms } from '../../accounting/invoice-terms.ts'
 import { amountText } from '../../accounting/invoice-text.ts'
 import {
-  selectLedger,
-  requireMember,
   openLedgers,
+  requireMember,
+  selectLedger,
   siteArgument,
   walkLedger,
   type LedgerSources,

@@ -13,9 +13,9 @@ import { invoiceHtml } from '../../accounting/invoice-html.ts'
 import { billingOption, invoiceTerms } from '../../accounting/invoice-terms.ts'
 import { invoiceJson, invoiceText } from '../../accounting/invoice-text.ts'
 import {
-  selectLedger,
-  requireMember,
   openLedgers,
+  requireMember,
+  selectLedger,
   siteArgument,
   walkLedger,
   type LedgerSource,

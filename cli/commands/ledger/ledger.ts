@@ -17,7 +17,12 @@ import { credits, cut, jsonText, plural, printable, table } from '../../base/out
 import { receipt } from './receipt.ts'
 import { recoverLedger, rootKeyOption, rotateKeys } from './repair.ts'
 import { digest, documents, prune, snapshot } from './retention.ts'
-import { requestStatement, statementOptions, statementUsage, statementActions } from './statements.ts'
+import {
+  requestStatement,
+  statementActions,
+  statementOptions,
+  statementUsage,
+} from './statements.ts'
 
 const ledgerNotes = [
   "'entries' lists the signed statements in ledger order. 'export' writes the ledger to DIR " +

@@ -13,9 +13,9 @@ import type { SiteName } from '../../../protocol/base/ids.ts'
 import { formatCredits, zeroMicrocredits } from '../../../protocol/base/units.ts'
 import { priorMicrocredits } from '../../../protocol/rules/market/reputation.ts'
 import {
-  selectLedger,
-  requireMember,
   openLedgers,
+  requireMember,
+  selectLedger,
   siteArgument,
   walkLedger,
   type LedgerSources,

@@ -11,8 +11,8 @@ import { fileURLToPath } from 'node:url'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, exitCodes } from '../../base/failure.ts'
 import type { Terminal } from '../../base/terminal.ts'
-import { rescanDue } from './late-files.ts'
 import { openRecords, type Records } from './records.ts'
+import { rescanDue } from './rescan.ts'
 import { copyBackOpen } from './rows.ts'
 
 const program = fileURLToPath(new URL('../../main.ts', import.meta.url))

@@ -20,8 +20,8 @@ import {
   type ManifestLink,
 } from '../../../protocol/rules/jobs/file-attributes.ts'
 import {
-  pathErrorTexts,
   pathErrorOf,
+  pathErrorTexts,
   type Manifest,
   type ManifestFile,
 } from '../../../protocol/rules/jobs/manifest.ts'

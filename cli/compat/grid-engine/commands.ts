@@ -10,7 +10,7 @@ import { printable } from '../../base/output.ts'
 import { userName } from '../../base/user-key.ts'
 import { badUsage, getopt, type Parsed } from '../batch/getopt.ts'
 import { splitIds, withTasks } from '../batch/job-ids.ts'
-import { sendToEachJob, changeOf, type ControlRequest } from '../batch/job-requests.ts'
+import { changeOf, sendToEachJob, type ControlRequest } from '../batch/job-requests.ts'
 import { namedIds } from '../batch/named-ids.ts'
 import {
   elapsedSeconds,
@@ -319,7 +319,11 @@ function account(line: Line): string {
     .join('')}`
 }
 
-function controlRequest(command: string, verb: ControlRequest['verb'], done: ControlRequest['done'] & {}): ControlRequest {
+function controlRequest(
+  command: string,
+  verb: ControlRequest['verb'],
+  done: ControlRequest['done'] & {},
+): ControlRequest {
   return {
     command,
     verb,

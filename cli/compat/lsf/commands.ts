@@ -59,7 +59,11 @@ async function warnIfScript({ terminal }: Context, word: string | undefined): Pr
   )
 }
 
-function controlRequest(command: string, verb: ControlRequest['verb'], action: string): ControlRequest {
+function controlRequest(
+  command: string,
+  verb: ControlRequest['verb'],
+  action: string,
+): ControlRequest {
   return {
     command,
     verb,
@@ -137,7 +141,11 @@ export function bstopOf(stop: boolean) {
       const verb = stop ? (placed ? 'suspend' : 'hold') : placed ? 'resume' : 'release'
       worst = Math.max(
         worst,
-        await sendToEachJob(context, [id], controlRequest(command, verb, stop ? 'stopped' : 'resumed')),
+        await sendToEachJob(
+          context,
+          [id],
+          controlRequest(command, verb, stop ? 'stopped' : 'resumed'),
+        ),
       )
     }
     return worst

@@ -8,7 +8,7 @@ import { CommandFailure } from '../../base/failure.ts'
 import type { RequestParams } from '../../jobs/job-home.ts'
 import { badUsage, getopt } from '../batch/getopt.ts'
 import { withTasks } from '../batch/job-ids.ts'
-import { sendToEachJob, changeOf, signalOf, type ControlRequest } from '../batch/job-requests.ts'
+import { changeOf, sendToEachJob, signalOf, type ControlRequest } from '../batch/job-requests.ts'
 import { refused } from '../batch/script.ts'
 import { unknownJobCode } from './commands.ts'
 import { pbsQueue, type PbsFlavor } from './fields.ts'
@@ -98,7 +98,11 @@ export function qmoveOf(flavor: PbsFlavor) {
       if (moved !== 0 || queue === '') return moved
     }
     if (queue === pbsQueue) return 0
-    return sendToEachJob(context, ids, controlRequest('qmove', flavor, 'alter', { change: { queue } }))
+    return sendToEachJob(
+      context,
+      ids,
+      controlRequest('qmove', flavor, 'alter', { change: { queue } }),
+    )
   }
 }
 
@@ -130,11 +134,18 @@ export function qalterOf(flavor: PbsFlavor) {
     const change = changeOf('qalter', options, context.terminal.nowEpochMs())
     let worst = 0
     if (Object.keys(change).length > 0) {
-      worst = await sendToEachJob(context, ids, controlRequest('qalter', flavor, 'alter', { change }))
+      worst = await sendToEachJob(
+        context,
+        ids,
+        controlRequest('qalter', flavor, 'alter', { change }),
+      )
     }
     if (options.hold !== undefined) {
       const verb = options.hold ? 'hold' : 'release'
-      worst = Math.max(worst, await sendToEachJob(context, ids, controlRequest('qalter', flavor, verb)))
+      worst = Math.max(
+        worst,
+        await sendToEachJob(context, ids, controlRequest('qalter', flavor, verb)),
+      )
     }
     return worst
   }

@@ -8,7 +8,6 @@ import { isSameProject } from '../../../protocol/rules/jobs/users/project-name.t
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, exitCodes } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
-import { aboutText } from '../batch/about.ts'
 import { badUsage, getopt, withVariables } from '../batch/getopt.ts'
 import { splitIds } from '../batch/job-ids.ts'
 import { sendToEachJob, signalOf, type ControlRequest } from '../batch/job-requests.ts'
@@ -22,6 +21,7 @@ import {
 } from '../batch/rows.ts'
 import { streamFiles } from '../batch/stream-files.ts'
 import { slurmInstant } from '../batch/value-text.ts'
+import { aboutText } from '../batch/version-help.ts'
 import { atSites, clusterName, sitesOfClusters } from './clusters.ts'
 import {
   eligibleTime,

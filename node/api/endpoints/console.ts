@@ -51,7 +51,7 @@ import { taskMap } from '../../views/jobs/task-map.ts'
 import { asSeen, maySee, seesOnlyOwn, type Reader } from '../../views/jobs/visibility.ts'
 import { marketDays, marketSitesMax, marketView } from '../../views/site/market-view.ts'
 import { drainPreview, queuePage } from '../../views/site/queue-view.ts'
-import { nextChanges, changeCursor } from '../changed-jobs.ts'
+import { changeCursor, nextChanges } from '../changed-jobs.ts'
 import { logPartsOf, selectTask } from '../job-requests.ts'
 import { endpoint, ofAllJobs, ofJob, readerOf } from './endpoint.ts'
 

@@ -30,6 +30,7 @@ import type {
   EntriesPage,
   EntryProof,
   ExportResponse,
+  IssuedResponse,
   LedgerEntryRow,
   LedgerNote,
   LedgerSummary,
@@ -38,7 +39,6 @@ import type {
   PruneResponse,
   ReceiptResponse,
   SnapshotResponse,
-  IssuedResponse,
 } from '../../http/api/ledger.ts'
 import type { FileStream } from '../../http/endpoint.ts'
 import {

@@ -17,7 +17,7 @@ import { json, noParams, note, query, stringParam } from '../../http/params.ts'
 import { refused, type Reply } from '../../http/refusal.ts'
 import { requestReasons } from '../../loop/refusals.ts'
 import { clock } from '../../system/clock.ts'
-import { setDefaultNotifications, defaultNotifications } from '../../users/default-notifications.ts'
+import { defaultNotifications, setDefaultNotifications } from '../../users/default-notifications.ts'
 import { eraseUser } from '../../users/remove-user.ts'
 import { endpoint } from './endpoint.ts'
 

@@ -11,7 +11,7 @@ import {
   type Statement,
 } from '../../../protocol/rules/ledger/statement.ts'
 import { entryKey, openHead, type LedgerHead } from '../../../protocol/rules/ledger/tables.ts'
-import type { EntryProof, NamedKey, InclusionProof } from '../../http/api/ledger.ts'
+import type { EntryProof, InclusionProof, NamedKey } from '../../http/api/ledger.ts'
 import { refused, type Reply } from '../../http/refusal.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import { codeOf, messageOf } from '../../system/failure.ts'

@@ -7,7 +7,11 @@ import { append, emptyFrontier, inclusionProof, root } from '../../../protocol/b
 import { ok, type Outcome } from '../../../protocol/base/outcome.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import type { Answer } from '../../../protocol/machine/model/effects.ts'
-import { dayKey, digestKey, type StoredReceipt } from '../../../protocol/machine/model/log-records.ts'
+import {
+  dayKey,
+  digestKey,
+  type StoredReceipt,
+} from '../../../protocol/machine/model/log-records.ts'
 import { logOrigin, parseStatement } from '../../../protocol/rules/ledger/statement.ts'
 import { entryKey, numberKey, openHead, pairKey } from '../../../protocol/rules/ledger/tables.ts'
 import type {

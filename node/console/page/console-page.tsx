@@ -7,13 +7,13 @@ import { Jobs } from './jobs/jobs-page.tsx'
 import { Command } from './shared/components.tsx'
 import { clockText, plain, setExactValues } from './shared/format.ts'
 import type { Shown } from './shared/html.ts'
-import { Keys } from './shared/keys.tsx'
 import { later } from './shared/lazy-page.tsx'
 import { useDisconnectedSince, watchChanges } from './shared/live.ts'
 import { Menu } from './shared/menu.tsx'
-import { isExact, applyTheme } from './shared/preferences.ts'
+import { applyTheme, isExact } from './shared/preferences.ts'
 import { useRoute, type PageProps, type PageRoute } from './shared/route.ts'
 import { currentSiteInfo, logIn, Refused, takeCode } from './shared/session.ts'
+import { Keys } from './shared/shortcuts.tsx'
 
 const JobView = later('JobView', () => import('./jobs/job-page.tsx'))
 const Verify = later('Verify', () => import('./accounting/verify-page.tsx'))

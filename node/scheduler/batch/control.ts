@@ -14,7 +14,7 @@ import {
 import { dirname } from 'node:path'
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import { codeOf } from '../../system/failure.ts'
-import type { ControlRefusal, ControlAction, LocalAccount } from '../driver.ts'
+import type { ControlAction, ControlRefusal, LocalAccount } from '../driver.ts'
 import type { BatchPhase, BatchRow, BatchShell, SchedulerDialect } from './dialect.ts'
 import { requireSuccess } from './shell.ts'
 

@@ -10,8 +10,8 @@ import type { Outcome } from '../../../protocol/base/outcome.ts'
 import type {
   Abilities,
   Capacity,
-  ControlRefusal,
   ControlAction,
+  ControlRefusal,
   DriverKind,
   LocalAccount,
   Resources,

@@ -14,36 +14,43 @@ import {
   SchedulerFailure,
   type Abilities,
   type Capacity,
-  type ControlRefusal,
   type ControlAction,
+  type ControlRefusal,
   type Driver,
   type DriverKind,
-  type TaskEntry,
   type NamedQueue,
   type Observation,
   type Submission,
   type SubmitRefusal,
+  type TaskEntry,
 } from '../driver.ts'
 import { checkSeenAt } from '../processes/sandbox.ts'
 import { openStarter } from '../processes/starter.ts'
 import { readStart } from '../processes/task-records.ts'
 import { checkSubmission, trancheStore } from '../tranche-store.ts'
-import { checkControl, appliesToPhase, writeControlFiles, controlFileFor, applicablePositions, removeControlFiles } from './control.ts'
+import {
+  applicablePositions,
+  appliesToPhase,
+  checkControl,
+  controlFileFor,
+  removeControlFiles,
+  writeControlFiles,
+} from './control.ts'
 import type { BatchShell, JobScript, SchedulerDialect, Target } from './dialect.ts'
 import { enterBatchTask } from './enter.ts'
-import { preventFurtherTasks, followJobs, lockTasks, rowsOfTasks } from './job-of-task.ts'
+import { followJobs, lockTasks, preventFurtherTasks, rowsOfTasks } from './job-of-task.ts'
 import { batchScript } from './job-script.ts'
-import { eligibleQueues, schedulerGpuModel, queuesOf } from './limits.ts'
+import { eligibleQueues, queuesOf, schedulerGpuModel } from './limits.ts'
 import { accountingPauseMsMin, poll } from './poll.ts'
 import { memoizingShell, watchRecords } from './query-batching.ts'
 import { indexRows } from './rows.ts'
 import { batchShell, type ShellConfig } from './shell.ts'
 import { submitJob } from './submit.ts'
-import { batchTasks, awaitScriptsStarted, isAlive, type BatchTask } from './task-state.ts'
+import { awaitScriptsStarted, batchTasks, isAlive, type BatchTask } from './task-state.ts'
 import {
-  queryRows,
   cancelJobs,
   persistTranche,
+  queryRows,
   restoreTranche,
   targetOf,
   usersOf,
@@ -276,12 +283,17 @@ export class BatchDriver implements Driver {
     const { account } = tranche.submission
     const shared = tranche.worklifeSeconds > 0
     if (shared) followJobs(tranche.tasks, rowsByPosition)
-    const applicable = applicablePositions(action, requested, rowsOfTasks(tranche.tasks, rowsByPosition))
+    const applicable = applicablePositions(
+      action,
+      requested,
+      rowsOfTasks(tranche.tasks, rowsByPosition),
+    )
     if (!applicable.ok) return applicable
     let tasks: readonly BatchTask[] = tranche.tasks.filter(({ position }) =>
       applicable.value.includes(position),
     )
-    if (action.kind !== 'hold' && action.kind !== 'release') await awaitScriptsStarted(tasks, signal)
+    if (action.kind !== 'hold' && action.kind !== 'release')
+      await awaitScriptsStarted(tasks, signal)
     if (shared) tasks = await this.#prepareControl(tranche, tasks, action, signal)
     if (tasks.length === 0) return ok(undefined)
     const positions = tasks.map(({ jobPosition }) => jobPosition)

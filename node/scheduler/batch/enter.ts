@@ -3,15 +3,15 @@
 // the task finishes.
 
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
-import type { ControlRefusal, TaskEntry, Submission } from '../driver.ts'
+import type { ControlRefusal, Submission, TaskEntry } from '../driver.ts'
 import { accountArguments } from '../processes/switch-account.ts'
 import { renamedVariables } from '../processes/task-variables.ts'
 import { taskEnvironment } from '../tranche-store.ts'
 import type { BatchShell, SchedulerDialect } from './dialect.ts'
+import { execArguments } from './exec-channel.ts'
 import { requireSuccess } from './shell.ts'
 import type { BatchTask } from './task-state.ts'
 import { viewArguments } from './view.ts'
-import { execArguments } from './visit.ts'
 
 export async function enterBatchTask(
   { dialect, shell }: { readonly dialect: SchedulerDialect; readonly shell: BatchShell },
@@ -41,7 +41,11 @@ export async function enterBatchTask(
   // The scheduler may show a job only to its owner.
   const outputAsOwner: BatchShell['output'] = async (argv, stop) =>
     requireSuccess(argv[0] ?? '', await shell.run({ argv, account }, stop))
-  const [program = '', ...args] = await dialect.enter({ ...shell, output: outputAsOwner }, at, signal)
+  const [program = '', ...args] = await dialect.enter(
+    { ...shell, output: outputAsOwner },
+    at,
+    signal,
+  )
   const own = renamedVariables(taskEnvironment(submission, task.taskIndex))
   return ok({
     prefix: [

@@ -8,8 +8,8 @@
 import type { Submission } from '../driver.ts'
 import { quote } from '../processes/quote.ts'
 import { taskEnvironment } from '../tranche-store.ts'
+import { acceptExecRequest, waitForWakeup } from './exec-channel.ts'
 import { viewArguments } from './view.ts'
-import { waitForWakeup, acceptExecRequest } from './visit.ts'
 
 // Task records are named <directory>/.gridnode/<tag>, with these extensions:
 //   .start   `start JOB POSITION`, where POSITION is that of the job that runs the task

@@ -8,10 +8,10 @@ import { followJobs, idleJobs, lockTasks } from './job-of-task.ts'
 import { indexRows } from './rows.ts'
 import { neverRan, updateFromAccounting, updateStatus, type BatchTask } from './task-state.ts'
 import {
-  queryRows,
   cancelJobs,
   isUnfinished,
   persistTranche,
+  queryRows,
   type AccountingResponse,
   type Scheduler,
   type Session,

@@ -3,7 +3,7 @@
 import { join } from 'node:path'
 import { SchedulerFailure, type SchedulerFailureCode } from '../driver.ts'
 import { run as runByItself, type RunResult } from '../processes/exec.ts'
-import { ownEnvironment } from '../processes/own-environment.ts'
+import { ownEnvironment } from '../processes/inherited-environment.ts'
 import { accountArguments } from '../processes/switch-account.ts'
 import type { BatchShell } from './dialect.ts'
 

@@ -181,7 +181,10 @@ const scriptStartPollMs = 50
  * Waits until the scripts of newly started jobs are running, because an earlier signal would
  * terminate them. Times out if their start records do not appear.
  */
-export async function awaitScriptsStarted(tasks: readonly BatchTask[], signal: AbortSignal): Promise<void> {
+export async function awaitScriptsStarted(
+  tasks: readonly BatchTask[],
+  signal: AbortSignal,
+): Promise<void> {
   const untilMs = clock.monotonicMs() + scriptStartTimeoutMs
   while (tasks.some((task) => startOf(task) === undefined) && clock.monotonicMs() < untilMs) {
     await clock.sleep(scriptStartPollMs, signal)

@@ -71,7 +71,11 @@ export function restoreTranche({ sequence, submission, note }: StoredTranche<Not
   return { sequence, submission, tasks, worklifeSeconds, jobId, hasIdleJobs: false }
 }
 
-export function persistTranche({ store }: Session, tranche: Tranche, jobId: string | undefined): void {
+export function persistTranche(
+  { store }: Session,
+  tranche: Tranche,
+  jobId: string | undefined,
+): void {
   const { sequence, submission, tasks, worklifeSeconds } = tranche
   const cancelled = tasks.filter((task) => task.cancelled).map((task) => task.position)
   const stuck = tasks.flatMap(({ position, stuck: words }) =>

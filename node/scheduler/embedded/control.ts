@@ -5,7 +5,7 @@
 
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import { clock } from '../../system/clock.ts'
-import type { ControlRefusal, ControlAction } from '../driver.ts'
+import type { ControlAction, ControlRefusal } from '../driver.ts'
 import { readProcess, sendSignal } from '../processes/process-table.ts'
 import { commandsOf } from '../processes/task-processes.ts'
 import { hold, release, setSuspended, type Task, type TaskQueue } from './queue.ts'

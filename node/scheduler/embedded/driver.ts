@@ -15,17 +15,17 @@ import {
   SchedulerFailure,
   type Abilities,
   type Capacity,
-  type ControlRefusal,
   type ControlAction,
+  type ControlRefusal,
   type Driver,
-  type TaskEntry,
   type Isolation,
   type Observation,
   type Submission,
   type SubmitRefusal,
+  type TaskEntry,
 } from '../driver.ts'
 import { recordHaltReason, type HaltReason } from '../processes/halt.ts'
-import { ownEnvironment } from '../processes/own-environment.ts'
+import { ownEnvironment } from '../processes/inherited-environment.ts'
 import { bootId } from '../processes/process-table.ts'
 import { openStarter } from '../processes/starter.ts'
 import { supervisorArgv, supervisorProgram } from '../processes/supervisor.ts'
@@ -54,7 +54,7 @@ import {
   type TaskQueue,
   type Tranche,
 } from './queue.ts'
-import { truncateOutput, markTruncatedOutput, sampleRunning } from './sample.ts'
+import { markTruncatedOutput, sampleRunning, truncateOutput } from './sample.ts'
 import { adoptedWatch, type AdoptedWatch } from './watch.ts'
 
 interface Note {

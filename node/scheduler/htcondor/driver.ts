@@ -13,7 +13,7 @@ import { commentOf, jobNameOf } from '../batch/job-script.ts'
 import { checkNodeLimits } from '../batch/limits.ts'
 import { failed, requireSuccess, unreadable } from '../batch/shell.ts'
 import { SchedulerFailure, type Abilities, type ControlAction, type Submission } from '../driver.ts'
-import { ownEnvironment } from '../processes/own-environment.ts'
+import { ownEnvironment } from '../processes/inherited-environment.ts'
 import {
   jobAttributes,
   parseCapacity,

@@ -24,8 +24,8 @@ import {
   commonNode,
   SchedulerFailure,
   type Abilities,
-  type ControlRefusal,
   type ControlAction,
+  type ControlRefusal,
   type Submission,
 } from '../driver.ts'
 import type { RunResult } from '../processes/exec.ts'

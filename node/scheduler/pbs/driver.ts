@@ -27,12 +27,13 @@ import {
   SchedulerFailure,
   type Abilities,
   type Capacity,
-  type ControlRefusal,
   type ControlAction,
+  type ControlRefusal,
   type Submission,
 } from '../driver.ts'
 import type { RunResult } from '../processes/exec.ts'
 import {
+  executionQueues,
   parseId,
   parsePbsJson,
   pbsNodes,
@@ -41,7 +42,6 @@ import {
   pbsRows,
   queueCapacity,
   resourceAt,
-  executionQueues,
   textAt,
   type Attributes,
   type PbsJob,
@@ -393,7 +393,8 @@ export function pbsCapacity(
     tasksRunning: new Set(nodes.flatMap((node) => node.jobs)).size,
     queues: queues
       .filter(
-        (queue) => queue.usable && !queue.fromRouteOnly && (only === undefined || queue.name === only),
+        (queue) =>
+          queue.usable && !queue.fromRouteOnly && (only === undefined || queue.name === only),
       )
       .map((queue) => queueCapacity(queue, nodes, queues)),
   }

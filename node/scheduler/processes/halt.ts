@@ -1,5 +1,5 @@
 // Terminates tasks of the embedded executor when their walltime expires, when they are cancelled,
-// or when they exceed their memory limit. Sends SIGTERM (end-request.ts), and SIGKILL after the
+// or when they exceed their memory limit. Sends SIGTERM (termination.ts), and SIGKILL after the
 // grace period. Runs in the starter (starter-process.ts), which keeps running without the daemon.
 //
 // Invariants: the reason is written to `<base>.halt` before the first signal is sent, and the
@@ -9,10 +9,10 @@
 import { existsSync, renameSync, writeFileSync } from 'node:fs'
 import { clock, type Timer } from '../../system/clock.ts'
 import type { EndedHow } from '../driver.ts'
-import { openTermination } from './end-request.ts'
 import { isAlive, sendSignal } from './process-table.ts'
 import { processesOf } from './task-processes.ts'
 import { readStart } from './task-records.ts'
+import { openTermination } from './termination.ts'
 
 export interface Limits {
   /** Base path of the task's records. */

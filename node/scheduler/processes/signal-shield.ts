@@ -43,4 +43,5 @@ export function restoringArguments(signals: readonly string[]): string[][] {
   ]
 }
 
-export const noRestoreToolMessage = 'neither env from coreutils 8.31 or later nor Python 3 is installed'
+export const noRestoreToolMessage =
+  'neither env from coreutils 8.31 or later nor Python 3 is installed'

@@ -8,7 +8,7 @@ import { clock } from '../../system/clock.ts'
 import { SchedulerFailure, type SchedulerFailureCode } from '../driver.ts'
 import { exitCode, outputBytesMaxDefault, signalGroup, type run, type RunResult } from './exec.ts'
 import type { HaltReason, Limits } from './halt.ts'
-import { ownEnvironment } from './own-environment.ts'
+import { ownEnvironment } from './inherited-environment.ts'
 
 /** Requests to the starter; see starter-process.ts. */
 export type StarterRequest =

@@ -12,12 +12,12 @@ import { clock } from '../../system/clock.ts'
 import {
   inOrder,
   openCachedLists,
+  type CachedLists,
   type JobKind,
   type JobSelection,
-  type CachedLists,
 } from './cached-lists.ts'
 import { filterOf, valuesOf, type FilterField, type JobFilter } from './job-filter.ts'
-import { taskLog, type LogQuery, type LogParts } from './job-streams.ts'
+import { taskLog, type LogParts, type LogQuery } from './job-streams.ts'
 import { jobSummary } from './job-view.ts'
 import { lastOffset } from './log-tail.ts'
 import { overviewOf } from './overview.ts'

@@ -29,7 +29,7 @@ import {
   type JobOptions,
 } from '../../../protocol/scripts/options/job-options.ts'
 import { readOwnOption } from '../../../protocol/scripts/options/native-options.ts'
-import type { OverridableError } from '../../../protocol/scripts/options/reading.ts'
+import type { OverridableError } from '../../../protocol/scripts/options/parser-state.ts'
 import { splitWords } from '../../../protocol/scripts/options/script-lines.ts'
 import {
   commandLines,
@@ -37,7 +37,7 @@ import {
   siteDirectoryWarnings,
   submissionWarnings,
 } from '../../../protocol/scripts/script-warnings.ts'
-import { promptsOf, promptErrors } from '../../../protocol/scripts/site-templates.ts'
+import { promptErrors, promptsOf } from '../../../protocol/scripts/site-templates.ts'
 import type {
   DraftFault,
   DraftJob,

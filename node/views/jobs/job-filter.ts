@@ -68,7 +68,9 @@ export function filterOf(
           isNegated !==
           valuesOf(tables, job, field).some((value) =>
             patterns.some((pattern) =>
-              field === 'site' ? matchesSitePattern(pattern, value) : matchesNamePattern(pattern, value),
+              field === 'site'
+                ? matchesSitePattern(pattern, value)
+                : matchesNamePattern(pattern, value),
             ),
           ),
       ),

@@ -94,6 +94,7 @@ function matchesQuery(tables: Tables, job: Job, query: JobsQuery): boolean {
   return (
     (owner === undefined || document?.key === owner) &&
     (queue === undefined || matchesNamePattern(queue, document?.queue ?? '')) &&
-    (project === undefined || matchesNamePattern(projectKey(project), projectKey(document?.project ?? '')))
+    (project === undefined ||
+      matchesNamePattern(projectKey(project), projectKey(document?.project ?? '')))
   )
 }

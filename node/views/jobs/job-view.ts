@@ -14,7 +14,7 @@ import {
 } from '../../../protocol/base/ranges.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { roundsRetained } from '../../../protocol/machine/home/auction.ts'
-import type { RequestRecord, JobControl } from '../../../protocol/machine/model/control-records.ts'
+import type { JobControl, RequestRecord } from '../../../protocol/machine/model/control-records.ts'
 import { documentNow, type ConstrainedJob } from '../../../protocol/machine/model/current-job.ts'
 import type {
   Auction,
@@ -296,7 +296,9 @@ function unreturnedOf(tables: Tables, { id, incomplete }: Job): Pick<JobDetail, 
   return unreturned ? { unreturned: { ...unreturned, task: known.task } } : {}
 }
 
-function ceilingsOf({ at_most: max = {} }: Pick<ConstrainedJob, 'at_most'>): Pick<JobDetail, 'atMost'> {
+function ceilingsOf({
+  at_most: max = {},
+}: Pick<ConstrainedJob, 'at_most'>): Pick<JobDetail, 'atMost'> {
   const rows = Object.entries(max).map(([name, amount]) => [name, String(amount)])
   return rows.length === 0 ? {} : { atMost: Object.fromEntries(rows) as object }
 }

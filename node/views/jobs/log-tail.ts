@@ -4,7 +4,7 @@
 
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import { get } from '../../loop/tables.ts'
-import { hasResultsAtHome, peek, resultFile, type LogQuery, type LogParts } from './job-streams.ts'
+import { hasResultsAtHome, peek, resultFile, type LogParts, type LogQuery } from './job-streams.ts'
 
 /** Precision of the search. */
 const stepBytes = 256 * 1024

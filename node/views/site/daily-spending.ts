@@ -30,7 +30,13 @@ export function spentDays(
     const at = today - Math.floor((ran?.endedEpochMs ?? monthStart(month)) / dayMs)
     if (at < 0 || at >= daysShown) continue
     days[daysShown - 1 - at]! += amount
-    const part = failedTaskCost({ tasks, failed, coreSeconds: core_s, failedSeconds: failed_s, amount })
+    const part = failedTaskCost({
+      tasks,
+      failed,
+      coreSeconds: core_s,
+      failedSeconds: failed_s,
+      amount,
+    })
     lost += part
     const row = jobs.get(job) ?? {
       job,

@@ -4,7 +4,11 @@ import type { SiteName } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { mulDivDown, type Microcredits } from '../../../protocol/base/units.ts'
 import { offsetAt } from '../../../protocol/rules/jobs/hours.ts'
-import { currentPriceOf, pricesOf, type ClusterOffer } from '../../../protocol/rules/market/offer.ts'
+import {
+  currentPriceOf,
+  pricesOf,
+  type ClusterOffer,
+} from '../../../protocol/rules/market/offer.ts'
 import {
   smallTask,
   zoneOf,

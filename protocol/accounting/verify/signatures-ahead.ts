@@ -20,8 +20,8 @@ import {
 } from '../../rules/ledger/statement.ts'
 import type { LedgerTables } from '../../rules/ledger/tables.ts'
 import type { Bundle } from './bundles.ts'
-import type { KnownNotes } from './known-notes.ts'
 import { partsPerSignature, signatureBytes, type SignaturePool } from './signature-batch.ts'
+import type { KnownNotes } from './signature-cache.ts'
 
 export interface ReadEntry {
   readonly bytes: Uint8Array

@@ -11,10 +11,10 @@ import type { Finding, LogSummary } from '../../rules/audit/replay.ts'
 import { witnessVerifiersOf } from '../../rules/ledger/keys.ts'
 import type { GrantRecord, HoldRecord } from '../../rules/ledger/tables.ts'
 import { checkKnownHeads } from './known-heads.ts'
-import { openKnownNotes } from './known-notes.ts'
 import type { LogFiles } from './log-files.ts'
 import { readHead, type LogHead } from './log-head.ts'
 import { openPlainPool, type SignaturePool } from './signature-batch.ts'
+import { openKnownNotes } from './signature-cache.ts'
 import { openSignaturesAhead } from './signatures-ahead.ts'
 import {
   headFinding,

@@ -31,7 +31,11 @@ export interface GossipMessage {
   readonly nowEpochMs: number
 }
 
-export function judgeGossip(view: View<CoreTables>, self: Self, message: GossipMessage): GossipJudgement {
+export function judgeGossip(
+  view: View<CoreTables>,
+  self: Self,
+  message: GossipMessage,
+): GossipJudgement {
   return message.topic === 'offers'
     ? judgeOffer(view, self, message)
     : judgeCall(view, self, message)

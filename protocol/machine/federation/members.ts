@@ -22,7 +22,7 @@ import {
 import { parseStatement } from '../../rules/ledger/statement.ts'
 import { openHead, publicKey } from '../../rules/ledger/tables.ts'
 import { isRetired, noteSources } from '../ledger/credit-limits.ts'
-import { requestCounter, grantCredit, onPeerUp as deliverOnUp } from '../ledger/delivery.ts'
+import { grantCredit, onPeerUp as deliverOnUp, requestCounter } from '../ledger/delivery.ts'
 import { onOldStatement } from '../ledger/evidence-search.ts'
 import {
   hasUnissuedEvidence,
@@ -31,7 +31,7 @@ import {
   sendEvidenceKnown,
 } from '../ledger/evidence.ts'
 import { visitWitness } from '../ledger/head-visits.ts'
-import { requestHead, isChallenged, sendHeads } from '../ledger/heads.ts'
+import { isChallenged, requestHead, sendHeads } from '../ledger/heads.ts'
 import {
   answerSummary,
   enterRoster,

@@ -14,12 +14,12 @@ import {
   considerOffer,
   sealOffer,
   type ClusterOffer,
-  type StoredOffer,
   type OfferContext,
   type OfferRefusal,
+  type StoredOffer,
 } from '../../rules/market/offer.ts'
 import { offeredList, priceEnds, smallTask } from '../../rules/market/prices.ts'
-import { queryOfferPrice, offeredFactor, programFactor } from '../host/bidder.ts'
+import { offeredFactor, programFactor, queryOfferPrice } from '../host/bidder.ts'
 import { committed, coresLeft, gpusLeft, isDraining, memoryLeft } from '../host/capacity.ts'
 import { postedPrices, pricesNow, publicPrices } from '../host/prices.ts'
 import { namesOn, rosterOf, verifierOf, type Page } from '../links/directory.ts'

@@ -19,12 +19,12 @@ import { acceptIfDue } from '../home/claims.ts'
 import { claimIfDue, endUnusedHold } from '../host/claims.ts'
 import {
   acknowledge,
-  requestCounter,
   grantCredit,
   issue,
   issueUnchecked,
   onStatements,
   receiveNote,
+  requestCounter,
   type CopyState,
 } from '../ledger/delivery.ts'
 import { countingTransfers } from '../ledger/usage-months.ts'

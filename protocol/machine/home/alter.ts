@@ -15,7 +15,7 @@ import { tooLate } from './deadlines.ts'
 import { inheritAgain } from './inherited-inputs.ts'
 import { changeJob, closeContract, documentOf, openContracts, unplaced } from './records.ts'
 import { countQueues, queueRefusal } from './users/queues.ts'
-import { registerWithParents, wakeSingleton, checkWait } from './waiting.ts'
+import { checkWait, registerWithParents, wakeSingleton } from './waiting.ts'
 
 interface Refused {
   readonly reason: 'state' | 'malformed'

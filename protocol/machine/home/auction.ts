@@ -22,7 +22,7 @@ import { change, count, send, sendBehind, setTimer, type Turn } from '../model/t
 import { auctionRequestFor } from './auction-request.ts'
 import { inTimeFirst, withinConstraints } from './constraints.ts'
 import { whyIdle } from './idle-round.ts'
-import { followsPlan, wantsPlan, completePlan } from './job-plan.ts'
+import { completePlan, followsPlan, wantsPlan } from './job-plan.ts'
 import { bidEntry } from './prices/bid-entry.ts'
 import { ownPrice } from './prices/local-price.ts'
 import { cheapestTask, offersUnpaid } from './prices/unfunded-task.ts'

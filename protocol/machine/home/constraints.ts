@@ -141,7 +141,11 @@ export function inTimeFirst(
 }
 
 /** [AWARD-7] Describes how the bid exceeds a price limit of the job, or returns undefined. */
-export function whyTooExpensive(turn: Turn, document: ConstrainedJob, bid: Bid): string | undefined {
+export function whyTooExpensive(
+  turn: Turn,
+  document: ConstrainedJob,
+  bid: Bid,
+): string | undefined {
   const { view, self, now } = turn
   const tariff = view.get('ledgerTariffs', bid.tariff)
   // Price limits do not apply to the home's own bid.

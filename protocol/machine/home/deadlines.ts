@@ -37,7 +37,7 @@ import { auctionKey, taskKey } from '../model/tables.ts'
 import { setTimer, type Turn } from '../model/turn.ts'
 import { closeContract, documentOf, dropWaiting, openContracts, unplaced } from './records.ts'
 import { attributesOf } from './shortlist.ts'
-import { sendControl, backloggedHost, tranchesWith } from './task-control.ts'
+import { backloggedHost, sendControl, tranchesWith } from './task-control.ts'
 
 /** A host that does not report a task as held within this time may be unable to hold it. */
 const holdMsMax = 60_000
@@ -232,7 +232,8 @@ function recall(turn: Turn, job: Job, times: Times): number {
     const fresh = subtractRanges(subtractRanges(tasks, again), recalled?.tasks ?? emptyRanges)
     if (turn.now <= latest) next = Math.min(next, latest + 1)
     else if (rangesSize(fresh) === 0) continue
-    else if (backloggedHost(turn, [{ tranche }]) !== undefined) next = Math.min(next, turn.now + retryMs)
+    else if (backloggedHost(turn, [{ tranche }]) !== undefined)
+      next = Math.min(next, turn.now + retryMs)
     else {
       sendControl(turn, tranche, { verb: 'hold', tasks: fresh })
       holding = addRanges(holding, fresh)

@@ -99,7 +99,8 @@ export function newParentOutputs(view: Reads, id: JobId): readonly ParentOutput[
   const job = view.get('jobs', id)
   const document = documentNow(view, id)
   if (!job || !document) return []
-  const found: { readonly left: ParentOutput; readonly jobMs: number; readonly taskMs: number }[] = []
+  const found: { readonly left: ParentOutput; readonly jobMs: number; readonly taskMs: number }[] =
+    []
   const known = new Map(view.get('inherited', id)?.from.map(({ job: of, tasks }) => [of, tasks]))
   for (const parent of parentsOf(view, job, document)) {
     const notes = view.get('jobNotes', parent.id)

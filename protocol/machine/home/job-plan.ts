@@ -6,8 +6,8 @@ import { rangesSize } from '../../base/ranges.ts'
 import { formatCredits, formatDuration, microcredits, microcreditsMax } from '../../base/units.ts'
 import {
   bestPlan,
-  plansFor,
   capacityInPlan,
+  plansFor,
   type Plan,
   type PlannedSite,
   type Share,

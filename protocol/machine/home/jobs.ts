@@ -9,7 +9,7 @@ import type { Job } from '../model/home-records.ts'
 import { auctionKey, taskKey } from '../model/tables.ts'
 import { answer, setTimer, type Turn } from '../model/turn.ts'
 import { openAuction } from './auction.ts'
-import { storeConstraints, checkSubmitConstraints } from './constraints.ts'
+import { checkSubmitConstraints, storeConstraints } from './constraints.ts'
 import { enforceDeadlines, tooLate } from './deadlines.ts'
 import { obstacleOf, overAllowance } from './obstacle.ts'
 import { purgeTime, waitsForQueue } from './placing.ts'
@@ -17,7 +17,7 @@ import { changeJob, documentOf, dropWaiting, tasksOf } from './records.ts'
 import { stopTranches } from './tranches.ts'
 import { grantNamed } from './users/allocations.ts'
 import { countJob, hasWaiting, queueRefusal } from './users/queues.ts'
-import { beginWaiting, isWaitedFor, submittedAt, checkWait } from './waiting.ts'
+import { beginWaiting, checkWait, isWaitedFor, submittedAt } from './waiting.ts'
 
 /**
  * [JOB-6] Resubmitting the same signed note refers to the same job and returns the same response.

@@ -4,7 +4,7 @@
 import { clip } from '../../base/clip.ts'
 import { formatCredits } from '../../base/units.ts'
 import { offeredGpuModels, requiredGpuModel, withGpuModel } from '../../rules/jobs/gpu-model.ts'
-import { checkResources, checkResourceCombination, needsOf } from '../../rules/jobs/needs.ts'
+import { checkResourceCombination, checkResources, needsOf } from '../../rules/jobs/needs.ts'
 import { compileRequirement, type Requirement } from '../../rules/jobs/requirements.ts'
 import {
   shortfallOf,

@@ -36,7 +36,11 @@ export function planConstraint(
   }
 }
 
-export function planBids(turn: Turn, document: ConstrainedJob, entries: Readonly<Entries>): PlanBid[] {
+export function planBids(
+  turn: Turn,
+  document: ConstrainedJob,
+  entries: Readonly<Entries>,
+): PlanBid[] {
   return Object.values(entries).flatMap((entry) =>
     entry.kind === 'bid' && !entry.leftOut && !isFrozen(turn.view, entry.bid.host)
       ? [planBid(turn, document, entry)]

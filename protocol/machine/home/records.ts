@@ -49,7 +49,9 @@ export function grantFor(turn: Turn, document: JobDocument): GrantRecord | undef
   const allocation = allocationNamed(turn.self.people, document)
   const grant = allocation === undefined ? undefined : grantNamed(turn, allocation)
   // A project whose slices are all suspended has no funds, so this site requests a new slice.
-  return grant && document.allocation === undefined ? withoutSuspended(turn.view, [grant])[0] : grant
+  return grant && document.allocation === undefined
+    ? withoutSuspended(turn.view, [grant])[0]
+    : grant
 }
 
 /** Returns how much the job can still pay at a host, from its allocation or from credit. */
@@ -60,7 +62,9 @@ export function payableAt(turn: Turn, id: JobId, host: SiteName): Microcredits {
 export function payableFor(turn: Turn, document: JobDocument, host: SiteName): Microcredits {
   if (allocationNamed(turn.self.people, document) === undefined) return creditLeft(turn, host)
   const grant = grantFor(turn, document)
-  return grant && whyAllocationSuspended(turn, grant) === undefined ? freeOf(grant) : zeroMicrocredits
+  return grant && whyAllocationSuspended(turn, grant) === undefined
+    ? freeOf(grant)
+    : zeroMicrocredits
 }
 
 export const nothingReported: ReportedUsage = { ended: emptyRanges, tasks: 0, core_s: 0, gib_s: 0 }

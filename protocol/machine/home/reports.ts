@@ -25,8 +25,8 @@ import {
 import { noteReturnedTasks, placeRefused } from './refusals.ts'
 import { fetchResult, finish, freeIfLocalDone } from './results.ts'
 import { noteRan } from './sharing.ts'
-import { lastProgressAt, isStalled } from './stall-timeout.ts'
-import { freeReservation, removeOpenTasks, renew, recallTasks } from './tranches.ts'
+import { isStalled, lastProgressAt } from './stall-timeout.ts'
+import { freeReservation, recallTasks, removeOpenTasks, renew } from './tranches.ts'
 import { noteJobStart } from './users/notices.ts'
 
 /** Reasons that have their own counter. Any other reason from a host is counted as `other`. */

@@ -13,16 +13,16 @@ import {
   subtractRanges,
   type Ranges,
 } from '../../base/ranges.ts'
-import { isJobAction, type JobRequest, type JobAction } from '../../rules/jobs/request.ts'
+import { isJobAction, type JobAction, type JobRequest } from '../../rules/jobs/request.ts'
 import { noMemberText } from '../links/directory.ts'
 import {
-  requestHistoryMax,
-  emptyJobControl,
   deliveriesMax,
+  emptyJobControl,
+  requestHistoryMax,
+  type CommandDelivery,
+  type ControlCommand,
   type HostVerb,
   type JobControl,
-  type ControlCommand,
-  type CommandDelivery,
 } from '../model/control-records.ts'
 import type { EventOf } from '../model/events.ts'
 import type { Job } from '../model/home-records.ts'
@@ -38,7 +38,7 @@ import {
   tasksOf,
   unplaced,
 } from './records.ts'
-import { sendControl, backloggedHost, tranchesWith } from './task-control.ts'
+import { backloggedHost, sendControl, tranchesWith } from './task-control.ts'
 import { updateWaiting } from './waiting.ts'
 
 export interface Done {
@@ -73,7 +73,8 @@ export function onVerbRequested(turn: Turn, event: EventOf<'verbRequested'>): vo
   const known = before?.heard.find(({ nonce }) => nonce === params.nonce)
   if (known) return answer(turn, caller, { kind: 'done', detail: known.detail })
   const { verb: action } = params
-  if (!isJobAction(action)) return refused('malformed', `${action} is not an action that changes a job`)
+  if (!isJobAction(action))
+    return refused('malformed', `${action} is not an action that changes a job`)
   if (job.state.kind !== 'open') {
     const how =
       job.state.kind === 'ended' ? `has already ended (${job.state.how})` : 'is being cancelled'

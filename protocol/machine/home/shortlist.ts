@@ -12,16 +12,16 @@ import { mayExport } from '../../rules/jobs/users/account-map.ts'
 import { allocationNamed } from '../../rules/jobs/users/allowance.ts'
 import {
   compareCandidates,
-  sealAnnouncement,
   ineligibilityOf,
+  sealAnnouncement,
   type Candidate,
   type Ineligibility,
   type IneligibleReason,
 } from '../../rules/market/announce.ts'
 import {
-  priceAttributes,
   currentPriceOf,
   offerAttributes,
+  priceAttributes,
   type ClusterOffer,
   type StoredOffer,
 } from '../../rules/market/offer.ts'
@@ -157,7 +157,11 @@ export function* judged(turn: Turn, auctionRequest: AuctionRequest): Iterable<Ju
 }
 
 /** Names the allowance in the reason if it, rather than the job's budget, limits `budgetLeft`. */
-function namingAllowance(turn: Turn, { document, budgetLeft }: AuctionRequest, why: Ineligibility): Ineligibility {
+function namingAllowance(
+  turn: Turn,
+  { document, budgetLeft }: AuctionRequest,
+  why: Ineligibility,
+): Ineligibility {
   const found = why.reason === 'budget' ? allowanceFor(turn, document) : undefined
   if (found?.standing.left !== budgetLeft) return why
   const detail =
@@ -182,7 +186,12 @@ export function isRuledOut(
   const compiled =
     document.requirements === '' ? undefined : compileRequirement(document.requirements)
   if (compiled && !compiled.ok) return true
-  const why = ineligibilityOf(document, compiled?.value, budgetLeft, candidateOf(turn, document, cached))
+  const why = ineligibilityOf(
+    document,
+    compiled?.value,
+    budgetLeft,
+    candidateOf(turn, document, cached),
+  )
   return why !== undefined && ruledOutByJob.has(why.reason)
 }
 

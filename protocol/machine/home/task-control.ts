@@ -13,10 +13,10 @@ import {
 import {
   commandsOpenMax,
   deliveriesMax,
+  type CommandDelivery,
+  type ControlCommand,
   type HostVerb,
   type JobControl,
-  type ControlCommand,
-  type CommandDelivery,
 } from '../model/control-records.ts'
 import type { HomeTranche, Job } from '../model/home-records.ts'
 import type { MessageOf } from '../model/messages.ts'

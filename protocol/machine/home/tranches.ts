@@ -234,12 +234,7 @@ export function renew(turn: Turn, tranche: HomeTranche): void {
 }
 
 /** Removes tasks from a tranche and requeues them. */
-export function recallTasks(
-  turn: Turn,
-  tranche: HomeTranche,
-  tasks: Ranges,
-  detail: string,
-): void {
+export function recallTasks(turn: Turn, tranche: HomeTranche, tasks: Ranges, detail: string): void {
   if (rangesSize(tasks) === 0) return
   removeOpenTasks(turn, tranche.id, tasks)
   placeAgain(turn, tranche.job, tasks, detail)

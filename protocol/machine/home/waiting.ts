@@ -23,7 +23,7 @@ import type { EventOf } from '../model/events.ts'
 import type { Job } from '../model/home-records.ts'
 import { taskKey } from '../model/tables.ts'
 import { change, count, setTimer, type Turn } from '../model/turn.ts'
-import { requestInputs, inherits, noteFailure, noteInputs } from './inherited-inputs.ts'
+import { inherits, noteFailure, noteInputs, requestInputs } from './inherited-inputs.ts'
 import { changeJob, documentOf, dropWaiting, isOver, unplaced } from './records.ts'
 
 export const waitMsMax = 366 * 86_400_000

@@ -13,7 +13,7 @@ import { openBidKey } from '../model/tables.ts'
 import { setTimer, type Turn } from '../model/turn.ts'
 import { capacityIn, coresLeft } from './capacity.ts'
 import { payerReputationOf } from './payment-history.ts'
-import { priceForTask, loadFactor, type TaskPrice } from './prices.ts'
+import { loadFactor, priceForTask, type TaskPrice } from './prices.ts'
 
 /**
  * [BIDDER-4] Limits on open queries. The per-home limit keeps one member from starving the others.

@@ -13,9 +13,9 @@ import { readAnnouncement, type Announcement } from '../../rules/market/announce
 import {
   considerAnnouncement,
   sealBidResponse,
+  type BidCapacity,
   type BidRefusalReason,
   type BidResponse,
-  type BidCapacity,
   type HostState,
 } from '../../rules/market/bid.ts'
 import type { ChosenAccount } from '../../rules/market/contract.ts'
@@ -30,7 +30,7 @@ import { openBidKey } from '../model/tables.ts'
 import { count, isUp, send, setTimer, type Turn } from '../model/turn.ts'
 import { accountOf } from './accounts.ts'
 import { authorityHeadroom } from './allocation-limits.ts'
-import { responseMsFor, queryBidder, closeQuery } from './bidder.ts'
+import { closeQuery, queryBidder, responseMsFor } from './bidder.ts'
 import { whyBlocked } from './blocks.ts'
 import {
   capacityIn,
@@ -43,7 +43,7 @@ import {
 } from './capacity.ts'
 import { exposedTo } from './exposure.ts'
 import { stateForGuest } from './guest-capacity.ts'
-import { priceForTask, loadFactor, noPrices, publishOnDemand, type TaskPrice } from './prices.ts'
+import { loadFactor, noPrices, priceForTask, publishOnDemand, type TaskPrice } from './prices.ts'
 import { queueSeconds } from './queue.ts'
 import { noteCall, noteOutcome } from './recent-calls.ts'
 import { tasksLeft } from './refusals.ts'
@@ -185,7 +185,8 @@ function bid(
 ): void {
   const { self, now } = turn
   const { rates } = price
-  const tariff = price.sid === undefined ? publishOnDemand(turn, taskOf(call), rates) : ok(price.sid)
+  const tariff =
+    price.sid === undefined ? publishOnDemand(turn, taskOf(call), rates) : ok(price.sid)
   if (!tariff.ok) return refuseCall(turn, call, tariff.refusal, { by: 'rules' })
   const response: BidResponse = {
     kind: 'bid',

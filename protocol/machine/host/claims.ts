@@ -7,8 +7,8 @@ import { trancheIdOf, type Hash, type Sid, type SiteName, type TrancheId } from 
 import { rangesHave, rangesValues, subtractRanges } from '../../base/ranges.ts'
 import {
   chargeable,
-  meterCommitment,
   maxUsage,
+  meterCommitment,
   nothingRan,
   type TaskReport,
   type UsageTotal,

@@ -3,7 +3,7 @@
 import { clip } from '../../base/clip.ts'
 import type { TrancheId } from '../../base/ids.ts'
 import { rangesValues } from '../../base/ranges.ts'
-import { meterCommitment, maxUsage, usageSoFar, type TaskReport } from '../../rules/jobs/run.ts'
+import { maxUsage, meterCommitment, usageSoFar, type TaskReport } from '../../rules/jobs/run.ts'
 import { chargeFor } from '../../rules/ledger/holds.ts'
 import { issue } from '../ledger/delivery.ts'
 import type { HostTranche } from '../model/host-records.ts'

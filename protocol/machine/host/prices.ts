@@ -12,14 +12,14 @@ import type { TariffFields } from '../../rules/ledger/statement.ts'
 import type { KnownTariff } from '../../rules/ledger/tables.ts'
 import type { BidRefusalReason } from '../../rules/market/bid.ts'
 import {
-  rowMatches,
+  defaultRowName,
   isRowOpen,
   loadFactorOf,
   offeredList,
-  defaultRowName,
   priceEnds,
   ratesFor,
   rowFor,
+  rowMatches,
   smallTask,
   type HostPriceRow,
   type HostPrices,

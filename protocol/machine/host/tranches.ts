@@ -27,8 +27,8 @@ import { change, count, send, setTimer, type Turn } from '../model/turn.ts'
 import { accountOf, isOwners } from './accounts.ts'
 import { onAuctionClosed } from './bids.ts'
 import { jobFits } from './capacity.ts'
-import { requestRemoval, claimIfDue, finishIfAccepted } from './claims.ts'
-import { openContract, acceptTranche } from './contracts.ts'
+import { claimIfDue, finishIfAccepted, requestRemoval } from './claims.ts'
+import { acceptTranche, openContract } from './contracts.ts'
 import { whyExcluded } from './excluded-jobs.ts'
 import { submitOrWait, watchHours, whyTooLate } from './guest-capacity.ts'
 import { startMeter } from './meter.ts'
@@ -40,8 +40,8 @@ import {
   releaseSlots,
   retryMsMin,
 } from './records.ts'
-import { noteRefused, noteAccepted } from './refusals.ts'
-import { runCommands, heldBack, resumeCommands } from './task-control.ts'
+import { noteAccepted, noteRefused } from './refusals.ts'
+import { heldBack, resumeCommands, runCommands } from './task-control.ts'
 import { checkEnd } from './tasks.ts'
 
 const retryMsMax = 60_000

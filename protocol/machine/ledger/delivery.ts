@@ -16,11 +16,16 @@ import {
 } from '../../rules/ledger/ledger.ts'
 import type { PairStatement, StatementInput } from '../../rules/ledger/statement.ts'
 import { reach } from '../links/reach.ts'
-import { isRecovering, noteCounterReceived, whyNoStatementsTo, type NotReady } from '../links/readiness.ts'
+import {
+  isRecovering,
+  noteCounterReceived,
+  whyNoStatementsTo,
+  type NotReady,
+} from '../links/readiness.ts'
 import type { MessageOf } from '../model/messages.ts'
 import { outboxKey } from '../model/tables.ts'
 import { change, count, send, setTimer, type Turn } from '../model/turn.ts'
-import { noteSource, desiredLimit } from './credit-limits.ts'
+import { desiredLimit, noteSource } from './credit-limits.ts'
 import { onOldStatement, onStatementRefused } from './evidence-search.ts'
 import { isFrozen } from './evidence.ts'
 import { scheduleReconcile } from './quiet.ts'

@@ -5,7 +5,7 @@ import { compareBytes, type SiteName } from '../../base/ids.ts'
 import { rosterOf } from '../links/directory.ts'
 import { isMesh, isNear, reach } from '../links/reach.ts'
 import type { Turn } from '../model/turn.ts'
-import { requestHead, originOf, sendHeads } from './heads.ts'
+import { originOf, requestHead, sendHeads } from './heads.ts'
 
 /** Number of exchanges per visit. An exchange occurs every 15 s. */
 const visitEvery = 20

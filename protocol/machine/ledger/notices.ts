@@ -46,7 +46,10 @@ export function noteFinalUsage(
   })
 }
 
-export function onNoticeDelivered(turn: Turn, { key, epochMs, taken }: EventOf<'noticeGiven'>): void {
+export function onNoticeDelivered(
+  turn: Turn,
+  { key, epochMs, taken }: EventOf<'noticeGiven'>,
+): void {
   // A newer notification with the same key must still be sent.
   if (turn.view.get('notices', key)?.epochMs !== epochMs) return
   turn.view.remove('notices', key)

@@ -16,7 +16,7 @@ import { placeKey, receiptKey, type ReceiptNumber } from '../model/log-records.t
 import { receiptNumbersMax, type MessageOf } from '../model/messages.ts'
 import { count, isUp, send, setTimer, type Turn } from '../model/turn.ts'
 import { refreshHead } from './head-visits.ts'
-import { requestHead, compareHead, openedHead } from './heads.ts'
+import { compareHead, openedHead, requestHead } from './heads.ts'
 
 /** Time for which a peer's statements are batched, to be proven under one head. */
 const batchMs = 2_000

@@ -37,7 +37,7 @@ import type { HostTranche } from '../model/host-records.ts'
 import type { JobUsage, UsageGroup } from '../model/log-records.ts'
 import type { CoreTables } from '../model/tables.ts'
 import { change, count, type Turn } from '../model/turn.ts'
-import { addToJob, purgeJobUsage, grown, type CountedJob, type UsageSums } from './job-usage.ts'
+import { addToJob, grown, purgeJobUsage, type CountedJob, type UsageSums } from './job-usage.ts'
 import { noteOwnSpent, noteSpent } from './spending.ts'
 
 const monthsRetained = 120

@@ -9,7 +9,7 @@
 import type { JobId, SiteName, TrancheId } from '../../base/ids.ts'
 import { emptyRanges, type Ranges } from '../../base/ranges.ts'
 import type { NoticeKind } from '../../rules/jobs/constraints.ts'
-import type { JobChange, JobRequest, JobAction } from '../../rules/jobs/request.ts'
+import type { JobAction, JobChange, JobRequest } from '../../rules/jobs/request.ts'
 import type { Wait } from '../../rules/jobs/wait-reason.ts'
 
 export interface JobControl {

@@ -117,7 +117,11 @@ export type Event = { readonly at: number } & (
   /** Requests a quote for a job. Its document is validated but unsigned. */
   | { readonly kind: 'quoteRequested'; readonly request: string; readonly document: ConstrainedJob }
   /** Requests an estimate from the cached offers, without contacting any site. */
-  | { readonly kind: 'estimateRequested'; readonly request: string; readonly document: ConstrainedJob }
+  | {
+      readonly kind: 'estimateRequested'
+      readonly request: string
+      readonly document: ConstrainedJob
+    }
   /** The ownership of a key was proven by the method `how`, and verified. */
   | {
       readonly kind: 'keyProven'

@@ -254,7 +254,9 @@ export const messageShape = union('kind', {
     tranche: trancheId(),
     // The home continues from this number, so its successor must still be in range.
     through: integer({ min: 0, max: commandNumberMax }),
-    refused: list(openRecord({ n: count, words: text({ bytesMax: 512 }) }), { max: commandsOpenMax }),
+    refused: list(openRecord({ n: count, words: text({ bytesMax: 512 }) }), {
+      max: commandsOpenMax,
+    }),
   }),
   /**
    * Announces that the home sends no further tasks under this contract, so the host may free its

@@ -19,6 +19,7 @@ export function onAdminAction({ view, now }: Turn, { who, what, entry }: EventOf
   })
   const all = [...view.entries('acts')].toSorted(([a], [b]) => (a < b ? -1 : 1))
   for (const [at, [key, { epochMs }]] of all.entries()) {
-    if (now - epochMs > retentionMs || all.length - at > adminLogEntriesMax) view.remove('acts', key)
+    if (now - epochMs > retentionMs || all.length - at > adminLogEntriesMax)
+      view.remove('acts', key)
   }
 }

@@ -13,7 +13,13 @@ import { finishResolvedOf } from '../host/claims.ts'
 import { issue } from '../ledger/delivery.ts'
 import type { OperatorRequest } from '../model/operator-requests.ts'
 import type { Turn } from '../model/turn.ts'
-import { succeeded, resultFromLedger, conflict, notFound, type OperatorResult } from './responses.ts'
+import {
+  conflict,
+  notFound,
+  resultFromLedger,
+  succeeded,
+  type OperatorResult,
+} from './responses.ts'
 
 type RequestOf<V> = Extract<OperatorRequest, { readonly verb: V }>
 type Found = Outcome<HoldRecord, { readonly code: string; readonly detail: string }>

@@ -18,7 +18,13 @@ import { isNear, reach, wasMissed } from '../links/reach.ts'
 import type { OperatorRequest } from '../model/operator-requests.ts'
 import type { PaymentRecord } from '../model/trust-records.ts'
 import type { Turn } from '../model/turn.ts'
-import { succeeded, resultFromLedger, conflict, notFound, type OperatorResult } from './responses.ts'
+import {
+  conflict,
+  notFound,
+  resultFromLedger,
+  succeeded,
+  type OperatorResult,
+} from './responses.ts'
 
 type RequestOf<V> = Extract<OperatorRequest, { readonly verb: V }>
 
@@ -226,7 +232,10 @@ export function rule(turn: Turn, { hold, amount }: RequestOf<'rule'>): OperatorR
 }
 
 /** [CLOSE-1] Ends all business with a site that has left permanently. Debts remain. */
-export function close(turn: Turn, { site, forgive: shouldForgive }: RequestOf<'close'>): OperatorResult {
+export function close(
+  turn: Turn,
+  { site, forgive: shouldForgive }: RequestOf<'close'>,
+): OperatorResult {
   const { view, self } = turn
   const unknown = unknownSite(turn, site)
   if (unknown) return unknown

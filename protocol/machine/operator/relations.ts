@@ -12,7 +12,7 @@ import { reach } from '../links/reach.ts'
 import type { RelationRequest } from '../model/relation-records.ts'
 import type { Turn } from '../model/turn.ts'
 import { close, unknownSite } from './pairs.ts'
-import { succeeded, conflict, notFound, type OperatorResult } from './responses.ts'
+import { conflict, notFound, succeeded, type OperatorResult } from './responses.ts'
 
 type RequestOf<V> = Extract<RelationRequest, { readonly verb: V }>
 

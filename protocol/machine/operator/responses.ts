@@ -6,7 +6,10 @@ import { describeLedgerRefusal, type LedgerRefusal } from '../../rules/ledger/re
 import type { NotReady } from '../links/readiness.ts'
 import type { OperatorResponse } from '../model/operator-requests.ts'
 
-export type OperatorResult = Outcome<OperatorResponse, { readonly code: string; readonly detail: string }>
+export type OperatorResult = Outcome<
+  OperatorResponse,
+  { readonly code: string; readonly detail: string }
+>
 
 export function succeeded(detail: string, ...sids: readonly Sid[]): OperatorResult {
   return ok({ sids, detail, note: '', left: [] })

@@ -37,7 +37,16 @@ export const jobActions = [
   'move',
   'cancel',
 ] as const
-export const jobQueries = ['locate', 'list', 'status', 'why', 'logs', 'fetch', 'peek', 'exec'] as const
+export const jobQueries = [
+  'locate',
+  'list',
+  'status',
+  'why',
+  'logs',
+  'fetch',
+  'peek',
+  'exec',
+] as const
 /** Actions on the user's keys at the home [NAME-3] rather than on a job. */
 export const userActions = ['account', 'claim'] as const
 

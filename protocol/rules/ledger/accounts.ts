@@ -211,7 +211,11 @@ export function wrongState(detail: string): Done {
   return refuse({ reason: 'wrong_state', detail })
 }
 
-export function refuseDecrease(field: string, before: bigint | number, found: bigint | number): Done {
+export function refuseDecrease(
+  field: string,
+  before: bigint | number,
+  found: bigint | number,
+): Done {
   return refuse({ reason: 'fell', field, before: String(before), found: String(found) })
 }
 

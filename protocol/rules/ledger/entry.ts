@@ -1,6 +1,6 @@
 // Validates a statement and appends it to a log. The checks are, in order of precedence:
 // addressing, federation, membership, epoch, signature and sequence. The statement is then applied
-// (publics.ts) and the entry is written. Invariants: a refusal writes nothing. Sequences between
+// (public-statements.ts) and the entry is written. Invariants: a refusal writes nothing. Sequences between
 // this site and another have no gaps. Sequences of other sites' public statements may have gaps,
 // but never two statements with the same number.
 
@@ -13,7 +13,7 @@ import type { View } from '../../base/tables.ts'
 import { checkKeys, erasOf, keyOf, keysAt, withKeys } from './keys.ts'
 import { renewalsMax } from './membership.ts'
 import { directionOf } from './pairs.ts'
-import { applyStatement } from './publics.ts'
+import { applyStatement } from './public-statements.ts'
 import type { LedgerRefusal } from './refusal.ts'
 import {
   everybody,

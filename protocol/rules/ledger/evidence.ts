@@ -106,7 +106,10 @@ export function readEvidence(document: string): Outcome<Evidence, Malformed> {
 /**
  * [EVIDENCE-2] Verifies a proof and identifies the accused site. Every site gets the same result.
  */
-export function checkEvidence(document: string, context: EvidenceContext): Checked<ProvenMisbehavior> {
+export function checkEvidence(
+  document: string,
+  context: EvidenceContext,
+): Checked<ProvenMisbehavior> {
   const read = readEvidence(document)
   if (!read.ok) return read
   const misbehavior = misbehaviorIn(read.value, context)

@@ -18,8 +18,8 @@ import {
   creditLimit,
   done,
   exposure,
-  refuseDecrease,
   post,
+  refuseDecrease,
   refuseExcess,
   unknownReference,
   wrongState,
@@ -214,9 +214,11 @@ export function claimUsage(
   if (hold.state !== 'held') return wrongState(`the hold is in state ${hold.state}, expected held`)
   if (hold.claimedFinal === 1) return wrongState('the final usage has already been claimed')
   for (const field of ['tasks', 'core_s', 'gib_s'] as const) {
-    if (statement[field] < hold.used[field]) return refuseDecrease(field, hold.used[field], statement[field])
+    if (statement[field] < hold.used[field])
+      return refuseDecrease(field, hold.used[field], statement[field])
   }
-  if (statement.amount < hold.claimed) return refuseDecrease('amount', hold.claimed, statement.amount)
+  if (statement.amount < hold.claimed)
+    return refuseDecrease('amount', hold.claimed, statement.amount)
   if (statement.tasks > hold.tasks) return refuseExcess('tasks', hold.tasks, statement.tasks)
   if (hold.claims.length >= openClaimsMax) {
     return refuseExcess('the number of unaccepted claims', openClaimsMax, hold.claims.length + 1)

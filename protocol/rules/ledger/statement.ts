@@ -101,17 +101,27 @@ export type FederationStatement = {
   readonly kind: 'federation'
   readonly at: number
 } & FederationFields
-export type GenesisStatement = { readonly kind: 'genesis'; readonly to: typeof everybody } & SequencePosition &
+export type GenesisStatement = {
+  readonly kind: 'genesis'
+  readonly to: typeof everybody
+} & SequencePosition &
   GenesisFields
 /** New keys, signed by the root key. */
-export type KeyStatement = { readonly kind: 'key'; readonly to: typeof everybody } & SequencePosition &
+export type KeyStatement = {
+  readonly kind: 'key'
+  readonly to: typeof everybody
+} & SequencePosition &
   KeyFields
 export type PublicStatement = {
-  [K in keyof PublicFields]: { readonly kind: K; readonly to: typeof everybody } & SequencePosition &
+  [K in keyof PublicFields]: {
+    readonly kind: K
+    readonly to: typeof everybody
+  } & SequencePosition &
     PublicFields[K]
 }[keyof PublicFields]
 export type PairStatement = {
-  [K in keyof PairFields]: { readonly kind: K; readonly to: SiteName } & SequencePosition & PairFields[K]
+  [K in keyof PairFields]: { readonly kind: K; readonly to: SiteName } & SequencePosition &
+    PairFields[K]
 }[keyof PairFields]
 export type PlacedStatement = GenesisStatement | KeyStatement | PublicStatement | PairStatement
 export type Statement = FederationStatement | PlacedStatement

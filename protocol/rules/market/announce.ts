@@ -26,7 +26,13 @@ import {
 import { formatCredits, formatDuration, type Microcredits } from '../../base/units.ts'
 import { weekTime } from '../jobs/hours.ts'
 import type { JobDocument } from '../jobs/job.ts'
-import { checkResources, checkResourceCombination, needsOf, needsShape, type ResourceRefusal } from '../jobs/needs.ts'
+import {
+  checkResourceCombination,
+  checkResources,
+  needsOf,
+  needsShape,
+  type ResourceRefusal,
+} from '../jobs/needs.ts'
 import { valuesNamed, type Attributes, type Requirement } from '../jobs/requirements.ts'
 import { offerResources, type ClusterOffer } from './offer.ts'
 import { zoneOf } from './prices.ts'

@@ -27,7 +27,7 @@ import {
   type Shaped,
 } from '../../base/shape.ts'
 import { formatBytes, formatDuration } from '../../base/units.ts'
-import { checkResources, checkResourceCombination, type SiteResources } from '../jobs/needs.ts'
+import { checkResourceCombination, checkResources, type SiteResources } from '../jobs/needs.ts'
 import type { Announcement } from './announce.ts'
 
 const refusalReasons = [

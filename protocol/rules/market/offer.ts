@@ -38,9 +38,9 @@ import {
 import type { Attributes } from '../jobs/requirements.ts'
 import type { Rates } from '../ledger/tariff.ts'
 import {
+  defaultRowName,
   listOfOffer,
   loadFactorOf,
-  defaultRowName,
   priceListShape,
   ratesFor,
   rowFor,

@@ -110,7 +110,10 @@ export interface PricedTask {
 }
 
 /** Extracts the inputs of a price lookup from a job. */
-export function pricedTask(home: SiteName, job: ResourceRequest & { readonly walltime_seconds: number }) {
+export function pricedTask(
+  home: SiteName,
+  job: ResourceRequest & { readonly walltime_seconds: number },
+) {
   const { cores, memory_mib: memoryMib, walltime_seconds: walltimeSeconds, gpus = 0 } = job
   return { home, cores, memoryMib, walltimeSeconds, gpus } satisfies PricedTask
 }

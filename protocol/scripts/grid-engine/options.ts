@@ -5,20 +5,20 @@ import { readAs, readGridEngineBegin } from '../options/begin-time.ts'
 import { readHoldJid } from '../options/dependency-syntax.ts'
 import { badValue, readJobOption, readProject, readQueue } from '../options/job-options.ts'
 import { mailOptions, takeMail, takeMailUser } from '../options/mail-events.ts'
-import { readPath, readPriority, readVariables, signalBefore } from '../options/quantities.ts'
 import {
-  entry,
   addError,
   applyOption,
+  applyValue,
+  entry,
   ignore,
-  rejectLocal,
   note,
   noteQueues,
-  applyValue,
+  rejectLocal,
   unsupported,
   type ParsedOption,
   type Reading,
-} from '../options/reading.ts'
+} from '../options/parser-state.ts'
+import { readPath, readPriority, readVariables, signalBefore } from '../options/quantities.ts'
 
 const command = 'it applies only to the submission command'
 const ignoredOptions: Readonly<Record<string, string>> = {

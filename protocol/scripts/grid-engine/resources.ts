@@ -5,27 +5,27 @@
 import { ok } from '../../base/outcome.ts'
 import { badValue, coresMax, integerIn, readArray } from '../options/job-options.ts'
 import {
+  addError,
+  applyOption,
+  applyValue,
+  entry,
+  exclusiveNode,
+  ignore,
+  lastWins,
+  note,
+  recordSource,
+  rejectLocal,
+  unsupported,
+  type ParsedOption,
+  type Reading,
+} from '../options/parser-state.ts'
+import {
   countIn,
   gridEngineMib,
   readGridEngineTime,
   readTaskRange,
   signalBefore,
 } from '../options/quantities.ts'
-import {
-  exclusiveNode,
-  recordSource,
-  entry,
-  addError,
-  applyOption,
-  ignore,
-  lastWins,
-  rejectLocal,
-  note,
-  applyValue,
-  unsupported,
-  type ParsedOption,
-  type Reading,
-} from '../options/reading.ts'
 
 /** Resource names that clusters use for the memory limit per slot. */
 const memoryNames = new Set([
@@ -174,7 +174,12 @@ function splitOne(reading: Reading, option: ParsedOption): ParsedOption[] {
     const match = /^([A-Za-z_][A-Za-z0-9_.-]*)\s*(?:(=)(?!=)\s*([^]*))?$/.exec(part.trim())
     const written = `${option.written} ${match?.[1] ?? part.slice(0, 60)}`
     if (!match) {
-      addError(reading, option, 'bad_value', `expected name=value such as h_rt=1:0:0, got '${part}'`)
+      addError(
+        reading,
+        option,
+        'bad_value',
+        `expected name=value such as h_rt=1:0:0, got '${part}'`,
+      )
       return []
     }
     // A resource without a value is a boolean set to true.

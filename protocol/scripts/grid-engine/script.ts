@@ -11,10 +11,10 @@ import {
   otherDash,
   unknownOption,
   writtenAs,
-  type ParsedOption,
   type DialectInput,
+  type ParsedOption,
   type Reading,
-} from '../options/reading.ts'
+} from '../options/parser-state.ts'
 import { beginsWithOtherDash } from '../options/script-lines.ts'
 import { treatGridEngineOption } from './options.ts'
 import { resolveGridEngine } from './resources.ts'
@@ -118,7 +118,11 @@ interface At {
 }
 
 /** Parses `-binding [env|pe|set] strategy`. Returns the number of words consumed. */
-function takeBinding(given: ParsedOption[], next: readonly string[], { line, written }: At): number {
+function takeBinding(
+  given: ParsedOption[],
+  next: readonly string[],
+  { line, written }: At,
+): number {
   const many = /^(env|pe|set)$/.test(next[0] ?? '') ? 2 : 1
   given.push({ name: 'binding', value: next.slice(0, many).join(' '), line, written })
   return many
@@ -133,7 +137,10 @@ function cleared(reading: Reading, given: readonly ParsedOption[]): ParsedOption
 }
 
 /** Separates hard and soft requests. -soft and -hard apply to all following -l and -q options. */
-function bySoftness(given: readonly ParsedOption[]): { hard: ParsedOption[]; soft: ParsedOption[] } {
+function bySoftness(given: readonly ParsedOption[]): {
+  hard: ParsedOption[]
+  soft: ParsedOption[]
+} {
   const [hard, soft]: [ParsedOption[], ParsedOption[]] = [[], []]
   let isSoft = false
   for (const option of given) {

@@ -10,22 +10,22 @@ import {
   readJobOption,
   readProject,
 } from '../options/job-options.ts'
-import { unsupportedMailEvent, takeMailUser } from '../options/mail-events.ts'
-import { readFirstQueue, readLsfTime, readPath, readVariables } from '../options/quantities.ts'
+import { takeMailUser, unsupportedMailEvent } from '../options/mail-events.ts'
 import {
-  recordSource,
-  entry,
   addError,
   applyOption,
+  applyValue,
+  entry,
   ignore,
-  rejectLocal,
   note,
   noteQueues,
-  applyValue,
+  recordSource,
+  rejectLocal,
   unsupported,
   type ParsedOption,
   type Reading,
-} from '../options/reading.ts'
+} from '../options/parser-state.ts'
+import { readFirstQueue, readLsfTime, readPath, readVariables } from '../options/quantities.ts'
 
 const hostLimit = 'the host sets resource limits'
 const placement = 'the host selects the nodes and CPUs'
@@ -188,7 +188,11 @@ function takeStarter(reading: Reading, option: ParsedOption): void {
 function takeName(reading: Reading, option: ParsedOption): void {
   const match = /^([^[\]]*)(?:\[([0-9,:\s-]+)\]\s*(?:%\s*([0-9]+))?)?$/.exec(option.value.trim())
   if (!match) {
-    return applyValue(reading, option, badValue('a name, or name[1-10:2]%5 for an array', option.value))
+    return applyValue(
+      reading,
+      option,
+      badValue('a name, or name[1-10:2]%5 for an array', option.value),
+    )
   }
   const [, before = '', list, limit] = match
   const name = before.trim()

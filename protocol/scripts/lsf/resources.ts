@@ -7,20 +7,20 @@
 import { divUp } from '../../base/units.ts'
 import { coresMax, integerIn, type ChunkOption, type JobOptions } from '../options/job-options.ts'
 import { fillNodes, layoutError, layoutOptions, nodesMax } from '../options/node-layout.ts'
-import { countIn, lsfMib } from '../options/quantities.ts'
 import {
-  exclusiveNode,
-  recordSource,
   addError,
-  ignore,
-  rejectLocal,
-  note,
   addOverridableError,
+  exclusiveNode,
+  ignore,
+  note,
+  recordSource,
+  rejectLocal,
   unsupported,
   wholeChunk,
   type ParsedOption,
   type Reading,
-} from '../options/reading.ts'
+} from '../options/parser-state.ts'
+import { countIn, lsfMib } from '../options/quantities.ts'
 
 /** Amounts per host, per slot (`/task`) and per job (`/job`). */
 interface Amount {
@@ -281,7 +281,12 @@ function compoundChunks(reading: Reading, option: ParsedOption, others: Others):
 }
 
 /** Parses the sections of one -R. Text outside any section is treated as `select`. */
-function readSections(reading: Reading, option: ParsedOption, text: string, current: Demands): Demands {
+function readSections(
+  reading: Reading,
+  option: ParsedOption,
+  text: string,
+  current: Demands,
+): Demands {
   if (text.length > requirementsMax) {
     addError(reading, option, 'bad_value', `at most ${requirementsMax} characters are allowed`)
     return current
@@ -311,14 +316,24 @@ function readSections(reading: Reading, option: ParsedOption, text: string, curr
         ignore(reading, own, 'the host site selects the nodes')
         break
       default:
-        addError(reading, own, 'bad_value', `expected select[], rusage[] or span[], got '${name}[]'`)
+        addError(
+          reading,
+          own,
+          'bad_value',
+          `expected select[], rusage[] or span[], got '${name}[]'`,
+        )
     }
   }
   return demands
 }
 
 /** Extracts the free memory condition, and ignores conditions that any host satisfies. */
-function readSelect(reading: Reading, option: ParsedOption, text: string, current: Demands): Demands {
+function readSelect(
+  reading: Reading,
+  option: ParsedOption,
+  text: string,
+  current: Demands,
+): Demands {
   let demands = current
   for (const part of text.split('&&').map((one) => one.trim().replace(/^\(([^()]*)\)$/, '$1'))) {
     const memory = /^(?:mem|maxmem)\s*(?:>=?|==?)\s*([0-9.]+\s*[kmgtKMGT]?[bB]?)$/.exec(part)
@@ -343,7 +358,12 @@ const usagePattern =
 const gpuNames = /^(ngpus_(physical|excl_p|excl_t)|ngpus|gpus?)$/
 
 /** Parses `mem=4000:lic=1,lic2=2`. A resource with a duration is reserved for the entire run. */
-function readUsage(reading: Reading, option: ParsedOption, text: string, current: Demands): Demands {
+function readUsage(
+  reading: Reading,
+  option: ParsedOption,
+  text: string,
+  current: Demands,
+): Demands {
   if (text.includes('||')) {
     unsupported(reading, option, 'alternatives are not supported; specify only one')
     return current
@@ -372,7 +392,12 @@ function readUsage(reading: Reading, option: ParsedOption, text: string, current
     } else {
       const count = integerIn(value, { min: 0, max: coresMax })
       if (!match || count === undefined) {
-        addError(reading, option, 'bad_value', `expected mem=4000 or a license count, got '${part}'`)
+        addError(
+          reading,
+          option,
+          'bad_value',
+          `expected mem=4000 or a license count, got '${part}'`,
+        )
       } else if (gpuNames.test(name)) {
         demands = { ...demands, gpus: larger(demands.gpus, of ?? 'host', count) }
       } else if (/^ngpus_(shared|prohibited)$/.test(name)) {
@@ -411,7 +436,12 @@ function readSpan(reading: Reading, option: ParsedOption, text: string, current:
 }
 
 /** Parses `core(4)` or `thread(2)` as a count per slot. The host determines the binding. */
-function readAffinity(reading: Reading, option: ParsedOption, text: string, current: Demands): Demands {
+function readAffinity(
+  reading: Reading,
+  option: ParsedOption,
+  text: string,
+  current: Demands,
+): Demands {
   const match = /^\s*(core|thread|socket|numa)\s*(?:\(\s*([0-9]+)[^)]*\))?/.exec(text)
   const count = match && countIn(match[2] ?? '1', 1_024)
   if (!match || !count) {

@@ -14,11 +14,11 @@ import {
   overridden,
   unknownOption,
   writtenAs,
-  type ParsedOption,
   type DialectInput,
   type OptionWord,
+  type ParsedOption,
   type Reading,
-} from '../options/reading.ts'
+} from '../options/parser-state.ts'
 import { beginsWithOtherDash, continued, otherDashes } from '../options/script-lines.ts'
 import { treatLsfOption } from './options.ts'
 import { resolveLsf } from './resources.ts'

@@ -15,10 +15,10 @@ import {
   type Microcredits,
 } from '../../base/units.ts'
 import {
+  concurrentSitesMax,
   everyNoticeKind,
   mailAddresses,
   noticeKinds,
-  concurrentSitesMax,
   type Ceilings,
   type NoticeKind,
 } from '../../rules/jobs/constraints.ts'

@@ -3,9 +3,10 @@
 
 import { mailAddress, mailAddresses, walltimeNoticeKinds } from '../../rules/jobs/constraints.ts'
 import type { JobOptions } from './job-options.ts'
-import { applyOption, ignore, type ParsedOption, type Reading } from './reading.ts'
+import { applyOption, ignore, type ParsedOption, type Reading } from './parser-state.ts'
 
-export const unsupportedMailEvent = 'only the start, end, failure and time limit of a job are reported'
+export const unsupportedMailEvent =
+  'only the start, end, failure and time limit of a job are reported'
 export const noAddress = 'it is not an email address; the site has one on file for each user'
 
 /** Converts mail events to options. Returns undefined if no supported event is selected. */
@@ -42,7 +43,11 @@ export function mailUser(text: string): JobOptions | undefined {
   return mailAddresses.test(notifyTo) ? { notifyTo } : undefined
 }
 
-export function takeMail(reading: Reading, option: ParsedOption, options: JobOptions | undefined): void {
+export function takeMail(
+  reading: Reading,
+  option: ParsedOption,
+  options: JobOptions | undefined,
+): void {
   if (options) applyOption(reading, option, options)
   else ignore(reading, option, unsupportedMailEvent)
 }

@@ -11,19 +11,19 @@ import {
   readQueue,
 } from '../options/job-options.ts'
 import { mailOptions, takeMail, takeMailUser } from '../options/mail-events.ts'
-import { readPath, readPriority, readTaskRange, readVariables } from '../options/quantities.ts'
 import {
-  entry,
   addError,
   applyOption,
+  applyValue,
+  entry,
   ignore,
   rejectLocal,
-  applyValue,
   unsupported,
   type ParsedOption,
   type PbsFlavor,
   type Reading,
-} from '../options/reading.ts'
+} from '../options/parser-state.ts'
+import { readPath, readPriority, readTaskRange, readVariables } from '../options/quantities.ts'
 
 const ignoredLetters: Readonly<Record<string, string>> = {
   b: 'it applies only to the submission command',

@@ -5,26 +5,26 @@
 import { divUp } from '../../base/units.ts'
 import type { ChunkOption, EnvironmentOption, JobOptions } from '../options/job-options.ts'
 import { fillNodes, layoutError, layoutOptions, nodesMax, sumsOf } from '../options/node-layout.ts'
-import { countIn, pbsMib, readPbsTime } from '../options/quantities.ts'
 import {
-  exclusiveNode,
-  recordSource,
-  entry,
   addError,
-  firstWins,
   applyOption,
+  applyValue,
+  entry,
+  exclusiveNode,
+  firstWins,
   ignore,
   lastWins,
-  rejectLocal,
   note,
-  applyValue,
+  recordSource,
+  rejectLocal,
   unsupported,
   wholeChunk,
-  type ParsedOption,
   type NodeSize,
+  type ParsedOption,
   type PbsFlavor,
   type Reading,
-} from '../options/reading.ts'
+} from '../options/parser-state.ts'
+import { countIn, pbsMib, readPbsTime } from '../options/quantities.ts'
 
 /**
  * Splits all -l options into resources, and resolves duplicates in the script: the first wins in

@@ -14,11 +14,11 @@ import {
   otherDash,
   unknownOption,
   writtenAs,
-  type ParsedOption,
   type DialectInput,
+  type ParsedOption,
   type PbsFlavor,
   type Reading,
-} from '../options/reading.ts'
+} from '../options/parser-state.ts'
 import {
   beginsWithOtherDash,
   continued,
@@ -153,7 +153,11 @@ function strayWords(
   }
 }
 
-function commandOptions(reading: Reading, args: readonly string[], flavor: PbsFlavor): ParsedOption[] {
+function commandOptions(
+  reading: Reading,
+  args: readonly string[],
+  flavor: PbsFlavor,
+): ParsedOption[] {
   const given: ParsedOption[] = []
   const { rest, command } = readOptions(reading, args, {
     line: 0,

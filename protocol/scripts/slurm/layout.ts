@@ -8,19 +8,19 @@
 import { divUp } from '../../base/units.ts'
 import { integerIn, type ChunkOption, type JobOptions } from '../options/job-options.ts'
 import { distributeWithGpus, layoutError, layoutOptions, nodesMax } from '../options/node-layout.ts'
-import { countIn, slurmMib } from '../options/quantities.ts'
 import {
-  recordSource,
   addError,
-  ignore,
-  rejectLocal,
-  note,
   describeLine,
+  ignore,
+  note,
+  recordSource,
   refuseValue,
+  rejectLocal,
   unsupported,
   type ParsedOption,
   type Reading,
-} from '../options/reading.ts'
+} from '../options/parser-state.ts'
+import { countIn, slurmMib } from '../options/quantities.ts'
 
 /** The variable that tells srun how many processes to start. */
 export const tasksVariable = 'SLURM_NTASKS'
@@ -285,7 +285,11 @@ function gpuPart(part: string): { model: string; count: number } | undefined {
   return { model: match[1] ?? match[4] ?? '', count }
 }
 
-function gpuList(reading: Reading, item: ParsedOption, parts: readonly string[]): number | undefined {
+function gpuList(
+  reading: Reading,
+  item: ParsedOption,
+  parts: readonly string[],
+): number | undefined {
   let sum = 0
   const models = new Set<string>()
   for (const part of parts) {

@@ -13,9 +13,14 @@ import {
   type BadValue,
   type JobOptions,
 } from '../options/job-options.ts'
-import { mailUser, noAddress, unsupportedMailEvent, slurmMailOptions } from '../options/mail-events.ts'
+import {
+  mailUser,
+  noAddress,
+  slurmMailOptions,
+  unsupportedMailEvent,
+} from '../options/mail-events.ts'
+import { entry } from '../options/parser-state.ts'
 import { readFirstQueue, readPath, readSlurmTime, readVariables } from '../options/quantities.ts'
-import { entry } from '../options/reading.ts'
 
 export type SbatchTreatment =
   | { readonly kind: 'honoured'; readonly options: JobOptions }

@@ -7,30 +7,30 @@
 
 import type { ChunkOption, JobOptions } from '../options/job-options.ts'
 import { joinChunks, layoutError } from '../options/node-layout.ts'
-import { slurmMib } from '../options/quantities.ts'
 import {
-  exclusiveNode,
   addError,
+  addOverridableError,
   applyOption,
+  describeLine,
+  exclusiveNode,
   ignore,
   lastWins,
-  rejectLocal,
   newReading,
   noteQueues,
   noteWhole,
   overridden,
-  describeLine,
   refuseValue,
+  rejectLocal,
   unknownOption,
-  addOverridableError,
   unsupported,
   writtenAs,
-  type ParsedOption,
   type DialectInput,
   type NodeSize,
   type OptionWord,
+  type ParsedOption,
   type Reading,
-} from '../options/reading.ts'
+} from '../options/parser-state.ts'
+import { slurmMib } from '../options/quantities.ts'
 import { firstCommandLine, sbatchWords } from '../options/script-lines.ts'
 import { applyLayout, sbatchLayout } from './layout.ts'
 import { findLongOption, findShortOption, sbatchOptionNames, treatSbatchOption } from './options.ts'
@@ -225,7 +225,8 @@ function handleOption(reading: Reading, item: ParsedOption, isFirst: boolean): b
   switch (treatment.kind) {
     case 'honoured':
       if (item.name === 'partition') noteQueues(reading, item)
-      if (isFirst || isLonger(reading, treatment.options)) applyOption(reading, item, treatment.options)
+      if (isFirst || isLonger(reading, treatment.options))
+        applyOption(reading, item, treatment.options)
       else ignore(reading, item, 'the value from the first component is used')
       return false
     case 'layout':
@@ -270,7 +271,11 @@ function specifiesCores(given: readonly ParsedOption[]): boolean {
 /**
  * Returns true if the component requests entire nodes. `=user` and `=mcs` only restrict sharing.
  */
-function takeExclusive(reading: Reading, item: ParsedOption, given: readonly ParsedOption[]): boolean {
+function takeExclusive(
+  reading: Reading,
+  item: ParsedOption,
+  given: readonly ParsedOption[],
+): boolean {
   const cores = item.value !== '' || specifiesCores(given)
   return exclusiveNode(reading, item, { cores }) !== undefined
 }
@@ -343,7 +348,11 @@ function takeSwitch(reading: Reading, item: ParsedOption): void {
  * --mem, --mem-per-cpu and --mem-per-gpu are mutually exclusive, regardless of their source. The
  * exception is an environment variable, which an explicit option overrides.
  */
-function onlyOneMemory(reading: Reading, given: Map<string, ParsedOption>, variables: readonly ParsedOption[]): void {
+function onlyOneMemory(
+  reading: Reading,
+  given: Map<string, ParsedOption>,
+  variables: readonly ParsedOption[],
+): void {
   const all = ['mem', 'mem-per-cpu', 'mem-per-gpu'].flatMap((name) => given.get(name) ?? [])
   const written = all.filter((item) => !variables.includes(item))
   const [first, ...others] = written.length > 0 ? written : all

@@ -3,7 +3,7 @@
 import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
 import { join } from 'node:path'
-import { peerUid, openBridge } from '../../../cli/base/bridge.ts'
+import { openBridge, peerUid } from '../../../cli/base/bridge.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { readLogin } from '../../../protocol/rules/jobs/users/login.ts'
 import { assert, suite, type Context } from '../../harness.ts'
@@ -55,8 +55,5 @@ t('bridges connections of its own account only', async (ctx) => {
   const table = `  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid
    0: 0100007F:A3D1 0100007F:1E6E 01 00000000:00000000 00:00000000 00000000  1001        0 1
    1: 0100007F:1E6E 0100007F:A3D1 01 00000000:00000000 00:00000000 00000000  1000        0 2\n`
-  assert.equal(
-    [peerUid(table, 0xa3d1, 0x1e6e), peerUid(table, 0xa3d1, 80)],
-    [1_001, undefined],
-  )
+  assert.equal([peerUid(table, 0xa3d1, 0x1e6e), peerUid(table, 0xa3d1, 80)], [1_001, undefined])
 })

@@ -4,7 +4,7 @@
 import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import * as ed from '@noble/ed25519'
-import { passesFastCheck, isSigned } from '../../../cli/verify/signature-check.ts'
+import { isSigned, passesFastCheck } from '../../../cli/verify/signature-check.ts'
 import type { Signed } from '../../../protocol/accounting/verify/signature-batch.ts'
 import { fromHex, keyPairFromSeed, sha256, sign, verify } from '../../../protocol/base/crypto.ts'
 import { assert, suite } from '../../harness.ts'

@@ -1,7 +1,7 @@
 // What docs/reference/scripts.md says of each scheduler beside what the readers of scripts tell,
 // and directives as people write them: an example of every option that counts for its value.
 
-import type { Flavor } from '../../../cli/compat/batch/about.ts'
+import type { Flavor } from '../../../cli/compat/batch/version-help.ts'
 import { lsfOptions } from '../../../protocol/scripts/lsf/script.ts'
 import { gridEngineArgCounts } from '../../../protocol/scripts/grid-engine/script.ts'
 import type { Dialect } from '../../../protocol/rules/jobs/job.ts'

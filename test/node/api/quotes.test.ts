@@ -89,6 +89,9 @@ t('what cannot be a job is refused without asking anybody', async () => {
   const node = quotes()
   assert.refused(await node.request({ ...document, tasks: '3-1' }, {}), 'malformed')
   assert.refused(await node.request({ ...document, requirements: '1 +' }, {}), 'bad_expression')
-  assert.refused(await node.request({ ...document, sites: ['z.example' as never] }, {}), 'malformed')
+  assert.refused(
+    await node.request({ ...document, sites: ['z.example' as never] }, {}),
+    'malformed',
+  )
   assert.equal(node.asked, [])
 })

@@ -45,7 +45,11 @@ t('a browser takes keys back, and lets none in', async () => {
       },
       { name: userSignerName('ada'), key: pair },
     )
-    const read = endpoint.read({ pathParam: '', query: new URLSearchParams(), body: Buffer.from(note) })
+    const read = endpoint.read({
+      pathParam: '',
+      query: new URLSearchParams(),
+      body: Buffer.from(note),
+    })
     assert.ok(read.ok)
     const viewer = {
       user: 'ada',

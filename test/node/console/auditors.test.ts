@@ -2,7 +2,7 @@
 // that says where a browser's memory ends.
 
 import { checkMemory } from '../../../node/console/page/accounting/browser-memory.ts'
-import { differences, signedTexts } from '../../../node/console/page/accounting/evidence-texts.ts'
+import { differences, signedTexts } from '../../../node/console/page/accounting/evidence-notes.ts'
 import { encodeEvidence } from '../../../protocol/rules/ledger/evidence.ts'
 import { assert, suite } from '../../harness.ts'
 import { ledgerExamples } from '../../ledger-examples.ts'

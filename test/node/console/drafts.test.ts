@@ -5,13 +5,13 @@ import { submitCommand } from '../../../node/console/page/submit/as-command.ts'
 import { itemsOf, placed } from '../../../node/console/page/submit/dropped.ts'
 import {
   promptValue,
-  withPromptValue,
   withoutPromptValues,
+  withPromptValue,
 } from '../../../node/console/page/submit/prompt-values.ts'
 import {
+  draftSummary,
   startText,
   submitLabel,
-  draftSummary,
 } from '../../../node/console/page/submit/submit-text.ts'
 import { readDraft, type Draft } from '../../../node/views/jobs/job-draft.ts'
 import { alteredIn, resubmissionDraft } from '../../../node/views/jobs/resubmission.ts'
@@ -252,7 +252,11 @@ t('a job as a command comes to gridnode as it was written', () => {
 
 t('answers to a template are variables and options like others', () => {
   const [cores, model] = promptsOf('#!/bin/sh\n#GRID-ASK cores "?"\n#GRID-ASK MODEL "?"\n')
-  const said = withPromptValue(withPromptValue({ env: 'A=1\nMODEL=x' }, cores!, '4'), model!, 'a=b $(id)')
+  const said = withPromptValue(
+    withPromptValue({ env: 'A=1\nMODEL=x' }, cores!, '4'),
+    model!,
+    'a=b $(id)',
+  )
   assert.equal(said, { env: 'A=1\nMODEL=a=b $(id)', cores: '4' })
   assert.equal([promptValue(said, cores!), promptValue(said, model!)], ['4', 'a=b $(id)'])
   assert.equal(withoutPromptValues(said, [cores!, model!]), { env: 'A=1', cores: '' })

@@ -24,7 +24,10 @@ t('keys are listed one by one, and a list that is empty is left out', () => {
     ['root', one],
     ['key for the ledger', other],
   ])
-  assert.equal(entrySummary({ ...genesis, kind: 'another' }), 'root 1e831e83 · key for the ledger 9a4c9a4c')
+  assert.equal(
+    entrySummary({ ...genesis, kind: 'another' }),
+    'root 1e831e83 · key for the ledger 9a4c9a4c',
+  )
 })
 
 t('prices are credits, and what is listed has words in place of braces', () => {

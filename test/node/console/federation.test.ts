@@ -3,10 +3,10 @@
 
 import { federationMap, type MapSite } from '../../../node/console/page/sites/federation-map.ts'
 import {
+  capacityText,
   debtText,
   federationRows,
   limitUse,
-  capacityText,
   problemText,
 } from '../../../node/console/page/sites/federation-rows.ts'
 import type { OfferRow, PeerRow } from '../../../node/http/api/jobs.ts'

@@ -1,6 +1,10 @@
 // What the search for jobs understands, and what menus make of it.
 
-import { parseFilter, states, withFilterValue } from '../../../node/console/page/jobs/filter-syntax.ts'
+import {
+  parseFilter,
+  states,
+  withFilterValue,
+} from '../../../node/console/page/jobs/filter-syntax.ts'
 import { jobStates } from '../../../node/http/api/jobs.ts'
 import { assert, suite } from '../../harness.ts'
 

@@ -2,11 +2,11 @@
 // as a table and as a file.
 
 import {
-  spreadLabels,
   chartShape,
   roundUp,
   shortNames,
-} from '../../../node/console/page/sites/chart-shape.ts'
+  spreadLabels,
+} from '../../../node/console/page/sites/chart-layout.ts'
 import {
   marketCsv,
   marketRows,

@@ -4,8 +4,8 @@
 import { stepsFrom } from '../../../node/console/page/jobs/failed-steps.ts'
 import { finderOf, foundMax } from '../../../node/console/page/jobs/log/log-find.ts'
 import {
-  endOf,
   bufferBytesMax,
+  endOf,
   linesIn,
   noText,
   startOf,
@@ -13,9 +13,9 @@ import {
   withOlder,
   type LogText,
 } from '../../../node/console/page/jobs/log/log-text.ts'
+import { describeRound } from '../../../node/console/page/jobs/placement-text.ts'
 import { policyRows } from '../../../node/console/page/jobs/policies.ts'
 import { endNotification } from '../../../node/console/page/jobs/task-text.ts'
-import { describeRound } from '../../../node/console/page/jobs/why-text.ts'
 import type { JobDetail, JobSummary, WhyRow } from '../../../node/http/api/jobs.ts'
 import { assert, suite } from '../../harness.ts'
 
@@ -110,7 +110,10 @@ t('says in a line how a job has ended', () => {
     note: 'exit code 3',
     tasks: { total: 1_000, failed: 3 },
   } as JobSummary
-  assert.equal(endNotification(job), { title: 'sweep: 3 of 1,000 tasks failed', body: 'exit code 3' })
+  assert.equal(endNotification(job), {
+    title: 'sweep: 3 of 1,000 tasks failed',
+    body: 'exit code 3',
+  })
   assert.equal(endNotification({ ...job, name: '', state: 'done', note: 'all tasks are over' }), {
     title: '3f2a: done',
     body: '',

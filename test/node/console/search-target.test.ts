@@ -17,5 +17,9 @@ t('pages, ids of jobs, sites, and else names of jobs', () => {
   ])
   assert.equal(searchTarget('Sweep', pages).like, 'Sweep')
   assert.equal(searchTarget('site', ['site', 'sites']).path, 'site', 'an administrator has both')
-  assert.equal(searchTarget('birch', ['sites', 'ledger']).path, 'sites/birch', 'auditors have no jobs')
+  assert.equal(
+    searchTarget('birch', ['sites', 'ledger']).path,
+    'sites/birch',
+    'auditors have no jobs',
+  )
 })

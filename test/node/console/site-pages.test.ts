@@ -2,18 +2,18 @@
 // there was today.
 
 import { clockText } from '../../../node/console/page/shared/format.ts'
-import { adminLogCsv, queueCsv } from '../../../node/console/page/sites/site-files.ts'
+import { adminLogCsv, queueCsv } from '../../../node/console/page/sites/csv-exports.ts'
 import {
   describeDrain,
-  describeStart,
   describeMembers,
-  pointsText,
-  reliabilityText,
   describeQueue,
   describeReload,
+  describeStart,
+  describeToday,
+  pointsText,
+  reliabilityText,
   secondsText,
   unavailableReason,
-  describeToday,
   versionOf,
 } from '../../../node/console/page/sites/site-text.ts'
 import type { OfferRow } from '../../../node/http/api/jobs.ts'
@@ -64,7 +64,9 @@ t('a site that has guests later is not drained', () => {
   const row = { own: false, up: true, coresPerTaskMax: 0 } as OfferRow
   const from = 1_790_000_000_000
   assert.equal(
-    [row, { ...row, guestsFromEpochMs: from }, { ...row, coresPerTaskMax: 1 }].map(unavailableReason),
+    [row, { ...row, guestsFromEpochMs: from }, { ...row, coresPerTaskMax: 1 }].map(
+      unavailableReason,
+    ),
     ['drained', `from ${clockText(from)}`, undefined],
   )
 })

@@ -1,6 +1,6 @@
 // Tables of the console in the order that their reader asks for, and as files.
 
-import { adminLogSorts, adminLogPage } from '../../../node/api/admin-log.ts'
+import { adminLogPage, adminLogSorts } from '../../../node/api/admin-log.ts'
 import { millionths } from '../../../node/console/page/shared/format.ts'
 import { rowsCsv, sortedRows, type Valued } from '../../../node/console/page/shared/sorted-rows.ts'
 import { assert, suite } from '../../harness.ts'

@@ -1,6 +1,6 @@
 // The spool gives its room back: what nobody keeps goes, what a record stands for stays.
 
-import { releaseOrphans, openSpoolSpace } from '../../../node/host/spool-space.ts'
+import { openSpoolSpace, releaseOrphans } from '../../../node/host/spool-space.ts'
 import { openChunkStore, type ChunkStore } from '../../../node/staging/chunk-store.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'

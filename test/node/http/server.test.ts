@@ -6,7 +6,7 @@ import { Agent, request as open, type ClientRequest, type IncomingMessage } from
 import { connect, createServer } from 'node:net'
 import { dirname, join } from 'node:path'
 import { openClient } from '../../../cli/base/client.ts'
-import { socketGate } from '../../../node/http/browser-gateway.ts'
+import { socketGate } from '../../../node/http/authentication.ts'
 import { startServer, type ApiBounds, type ApiServer } from '../../../node/http/server.ts'
 import { createLogger } from '../../../node/system/logger.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'

@@ -2,7 +2,7 @@
 
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
-import type { Gate } from '../../../node/http/browser-gateway.ts'
+import type { Gate } from '../../../node/http/authentication.ts'
 import type { Viewer } from '../../../node/http/caller.ts'
 import { startServer } from '../../../node/http/server.ts'
 import { createLogger } from '../../../node/system/logger.ts'

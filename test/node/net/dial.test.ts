@@ -128,9 +128,9 @@ t('who gives up while waiting leaves the place to the next', async () => {
 
 t('public addresses are told first, private ones too, loopback only alone', () => {
   const told = (...hosts: string[]): string[] =>
-    advertisedAddresses(hosts.map((host) => `/ip${host.includes(':') ? 6 : 4}/${host}/tcp/7700`)).map(
-      (one) => one.split('/')[2]!,
-    )
+    advertisedAddresses(
+      hosts.map((host) => `/ip${host.includes(':') ? 6 : 4}/${host}/tcp/7700`),
+    ).map((one) => one.split('/')[2]!)
   assert.equal(told('127.0.0.1', '10.1.2.3', '::1', '198.18.0.1', 'fd00::7', '3fff::1'), [
     '198.18.0.1',
     '3fff::1',

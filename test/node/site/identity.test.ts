@@ -13,10 +13,10 @@ import {
 } from 'node:fs'
 import { join } from 'node:path'
 import {
-  keyPath,
-  keyUses,
   generateKey,
   generateKeys,
+  keyPath,
+  keyUses,
   readKey,
   readKeys,
   runningKeyUses,

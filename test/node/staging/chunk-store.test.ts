@@ -17,7 +17,7 @@ import {
   type ChunkStore,
   type ChunkStoreOptions,
 } from '../../../node/staging/chunk-store.ts'
-import { writeChunk, readChunk, touchChunk } from '../../../node/staging/small-chunks.ts'
+import { readChunk, touchChunk, writeChunk } from '../../../node/staging/small-chunks.ts'
 import { writeError } from '../../../node/staging/staging-error.ts'
 import { codeOf } from '../../../node/system/failure.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'

@@ -17,8 +17,8 @@ import { walkTree } from '../../../node/staging/walk.ts'
 import { codeOf } from '../../../node/system/failure.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
 import {
-  pathErrorTexts,
   pathErrorOf,
+  pathErrorTexts,
   withoutAttributes,
   type Manifest,
 } from '../../../protocol/rules/jobs/manifest.ts'

@@ -13,10 +13,16 @@ t('each person has their own, and room for few', (ctx) => {
   assert.ok(setPreference(site, 'ada', { name: 'colours', value: 'dark' }).ok)
   assert.ok(setPreference(site, 'ada', { name: 'columns', value: 'age,cost' }).ok)
   assert.ok(setPreference(site, 'ada', { name: 'colours', value: '' }).ok)
-  assert.equal([readPreferences(site, 'ada'), readPreferences(site, 'bob')], [{ columns: 'age,cost' }, {}])
+  assert.equal(
+    [readPreferences(site, 'ada'), readPreferences(site, 'bob')],
+    [{ columns: 'age,cost' }, {}],
+  )
   for (let at = 0; at < 31; at++) setPreference(site, 'ada', { name: `c ${at}`, value: 'x' })
   assert.ok(!setPreference(site, 'ada', { name: 'one more', value: 'x' }).ok)
-  assert.ok(setPreference(site, 'ada', { name: 'columns', value: 'age' }).ok, 'what is there can change')
+  assert.ok(
+    setPreference(site, 'ada', { name: 'columns', value: 'age' }).ok,
+    'what is there can change',
+  )
   writeFileSync(join(site, 'own-choices/ada.json'), '{"colours":')
   assert.equal(readPreferences(site, 'ada'), {}, 'a damaged file keeps nobody out')
 })

@@ -8,8 +8,8 @@ import {
   type OutcomeKind,
 } from '../../../protocol/accounting/hold-outcomes.ts'
 import {
-  reputationEntriesMax,
   openScore,
+  reputationEntriesMax,
   type Reputation,
 } from '../../../protocol/accounting/reputation.ts'
 import type { Sid, SiteName } from '../../../protocol/base/ids.ts'

@@ -13,10 +13,10 @@ import type { Self } from '../../../protocol/machine/model/tables.ts'
 import type { CachedProject } from '../../../protocol/machine/model/user-records.ts'
 import type { SignedJob } from '../../../protocol/rules/jobs/job.ts'
 import {
+  allowanceStatusOf,
   monthsOfPeriod,
   nearlySpentOf,
   parseAllowanceAmount,
-  allowanceStatusOf,
   type Allowance,
   type OverrunPolicy,
   type UsersRules,
@@ -355,7 +355,10 @@ t('[ALLOW-6] [ALLOW-7] slow allows so much more, warn does not stop', () => {
     allowance: allowance(100n, beyond, 10n),
   })
   assert.equal(
-    [allowanceStatusOf(payer('slow'), used(99n)).isSlow, allowanceStatusOf(payer('slow'), used(100n))],
+    [
+      allowanceStatusOf(payer('slow'), used(99n)).isSlow,
+      allowanceStatusOf(payer('slow'), used(100n)),
+    ],
     [false, { ...used(100n), left: 10n, isSlow: true }],
   )
   assert.equal(allowanceStatusOf(payer('warn'), used(500n)).left, undefined)

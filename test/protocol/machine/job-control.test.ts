@@ -4,7 +4,11 @@
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { TrancheId } from '../../../protocol/base/ids.ts'
 import { formatRanges, rangesSize, rangesValues } from '../../../protocol/base/ranges.ts'
-import { inputTrees, newParentOutputs, withParentOutputs } from '../../../protocol/machine/home/inherited-inputs.ts'
+import {
+  inputTrees,
+  newParentOutputs,
+  withParentOutputs,
+} from '../../../protocol/machine/home/inherited-inputs.ts'
 import type { Answer, Effect } from '../../../protocol/machine/model/effects.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import type { Message } from '../../../protocol/machine/model/messages.ts'

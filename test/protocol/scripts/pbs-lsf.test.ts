@@ -1,7 +1,11 @@
 // Scripts of PBS Pro, Torque, LSF and Grid Engine: the traps in how their own programs read them.
 
 import type { Dialect } from '../../../protocol/rules/jobs/job.ts'
-import { formatDirectiveError, dialectOf, readDirectives } from '../../../protocol/scripts/directives.ts'
+import {
+  dialectOf,
+  formatDirectiveError,
+  readDirectives,
+} from '../../../protocol/scripts/directives.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('scripts of PBS and LSF')

@@ -2,12 +2,12 @@
 // the script.
 
 import { readDirectives } from '../../../protocol/scripts/directives.ts'
-import { formatDirectiveError } from '../../../protocol/scripts/options/reading.ts'
+import { formatDirectiveError } from '../../../protocol/scripts/options/parser-state.ts'
 import {
+  promptErrors,
   promptsOf,
   templateFile,
   templateNames,
-  promptErrors,
 } from '../../../protocol/scripts/site-templates.ts'
 import { assert, suite } from '../../harness.ts'
 
@@ -46,7 +46,10 @@ t('answers that were not asked for are told of, the last one counts', () => {
     env('STEPS='),
   ])
   assert.equal(wrong, { cores: "expected a whole number from 1 to 64, got '65'" })
-  assert.match(promptErrors(promptsOf(script), [env('MODEL=x')])['MODEL']!, 'one of small one, $(id)')
+  assert.match(
+    promptErrors(promptsOf(script), [env('MODEL=x')])['MODEL']!,
+    'one of small one, $(id)',
+  )
 })
 
 t('a line that cannot be read is a fault with its number', () => {

@@ -1,6 +1,6 @@
 // Reads a ledger's history without waiting, from a log in memory.
 
-import type { Reading, LogRead } from '../../../protocol/machine/ledger/history.ts'
+import type { LogRead, Reading } from '../../../protocol/machine/ledger/history.ts'
 
 export function readNow<T>(reading: Reading<T>, get: (wanted: LogRead) => unknown): T {
   let next = reading.next()

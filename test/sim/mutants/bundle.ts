@@ -4,7 +4,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { context } from 'esbuild'
-import { edited, mutants, type Mutant } from './planted.ts'
+import { edited, mutants, type Mutant } from './mutations.ts'
 
 const root = join(import.meta.dirname, '..', '..', '..')
 const planted = new Set(mutants.flatMap(({ edits }) => edits.map(({ file }) => join(root, file))))

@@ -14,7 +14,7 @@ import { kindNames } from '../profile.ts'
 import { openBundler } from './bundle.ts'
 import { isSound, readFinds, writeFinds, type Find } from './finds.ts'
 import { hunt, type Word } from './hunt.ts'
-import { mutants } from './planted.ts'
+import { mutants } from './mutations.ts'
 
 const { values, positionals } = parseArgs({
   options: { seeds: { type: 'string', default: '4' }, kinds: { type: 'string' } },

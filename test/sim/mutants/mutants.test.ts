@@ -9,7 +9,7 @@ import { assert, sampled, suite } from '../../harness.ts'
 import { openBundler, type Bundler } from './bundle.ts'
 import { isSound, readFinds } from './finds.ts'
 import { hunt } from './hunt.ts'
-import { edited, mutants } from './planted.ts'
+import { edited, mutants } from './mutations.ts'
 
 const t = suite('planted bugs')
 const finds = readFinds()

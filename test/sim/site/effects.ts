@@ -7,7 +7,10 @@ import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { SiteName, TrancheId } from '../../../protocol/base/ids.ts'
 import { rangesSize, rangesValues, type Ranges } from '../../../protocol/base/ranges.ts'
 import { draft } from '../../../protocol/base/tables.ts'
-import { newParentOutputs, withParentOutputs } from '../../../protocol/machine/home/inherited-inputs.ts'
+import {
+  newParentOutputs,
+  withParentOutputs,
+} from '../../../protocol/machine/home/inherited-inputs.ts'
 import { keepsCheckpoints } from '../../../protocol/machine/host/records.ts'
 import type { HostCommands } from '../../../protocol/machine/model/control-records.ts'
 import type { Effect } from '../../../protocol/machine/model/effects.ts'
@@ -225,7 +228,8 @@ function control(
   const { world, chance, scheduler } = machine
   const order = read(process, 'hostOrders', tranche)?.open[0]
   if (order?.n !== n) return over()
-  const through = (machine.disk.get('hostOrders', tranche) as HostCommands | undefined)?.through ?? 0
+  const through =
+    (machine.disk.get('hostOrders', tranche) as HostCommands | undefined)?.through ?? 0
   demand(
     n > through,
     'CONTROL-1',

@@ -5,7 +5,7 @@ import { fromHex } from '../../../../protocol/base/crypto.ts'
 import { limits } from '../../../../protocol/base/limits.ts'
 import { parseNote, verifyNote, type Verifier } from '../../../../protocol/base/note.ts'
 import { parseTlogProof, verifyTlogProof } from '../../../../protocol/base/tlog-proof.ts'
-import type { EntryProof, NamedKey, InclusionProof } from '../../../http/api/ledger.ts'
+import type { EntryProof, InclusionProof, NamedKey } from '../../../http/api/ledger.ts'
 import { grouped, plain } from '../shared/format.ts'
 
 export interface CheckedLine {

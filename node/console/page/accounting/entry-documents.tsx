@@ -6,7 +6,7 @@ import type { UsageTotal } from '../../../../protocol/rules/jobs/run.ts'
 import type { LedgerEntryRow } from '../../../http/api/ledger.ts'
 import { plain, plural } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
-import type { OpenedHash, Opening } from './opened-hashes.ts'
+import type { OpenedHash, Opening } from './document-matches.ts'
 
 /**
  * Cached so that a user who steps through the entries of a credit hold drops the files only once.
@@ -43,7 +43,7 @@ export function EntryDocuments({
     cachedFiles = files
     const before = walk.findLast(({ kind, index }) => kind === 'usage' && index < row.index)
     try {
-      const { openHashes } = await import('./opened-hashes.ts')
+      const { openHashes } = await import('./document-matches.ts')
       setOpening(
         await openHashes(
           note,

@@ -10,7 +10,7 @@ import { useResponse } from '../shared/live.ts'
 import { linkTo, withQuery } from '../shared/route.ts'
 import { EntryDocuments, hashesIn } from './entry-documents.tsx'
 import { fieldsOf, instant, isHash, valueText } from './entry-fields.ts'
-import { entryColumns, describeStep, toText } from './entry-text.tsx'
+import { describeStep, entryColumns, toText } from './entry-text.tsx'
 
 const EntryChecks = later('EntryChecks', () => import('./entry-checks.tsx'))
 

@@ -9,7 +9,7 @@ import { useResponse } from '../shared/live.ts'
 import { linkTo } from '../shared/route.ts'
 import { saveText } from '../shared/save.ts'
 import { instant, valueText } from './entry-fields.ts'
-import { differences, signedTexts, type Difference } from './evidence-texts.ts'
+import { differences, signedTexts, type Difference } from './evidence-notes.ts'
 
 const pollIntervalMs = 30_000
 

@@ -188,9 +188,12 @@ async function invoiceOf(
       : { fromEpochMs: monthStart(month), untilEpochMs: monthStart(monthAfter(month)) }
   const [history, writer] = [openHistory(us), openInvoice({ us, them, period })]
   for (let from = 0; from < entries; from += notesPerRequest) {
-    const lines = await apiRequest<Uint8Array>(`v1/ledger/notes?from=${from}&limit=${notesPerRequest}`, {
-      signal,
-    })
+    const lines = await apiRequest<Uint8Array>(
+      `v1/ledger/notes?from=${from}&limit=${notesPerRequest}`,
+      {
+        signal,
+      },
+    )
     for (const line of new TextDecoder().decode(lines).split('\n')) {
       if (line === '') continue
       const { index, note } = JSON.parse(line) as LedgerNote

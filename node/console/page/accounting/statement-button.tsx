@@ -2,7 +2,7 @@
 // statement cannot be revoked.
 
 import { useEffect, useRef, useState } from 'preact/hooks'
-import type { DraftedResponse, LedgerEntryRow, IssuedResponse } from '../../../http/api/ledger.ts'
+import type { DraftedResponse, IssuedResponse, LedgerEntryRow } from '../../../http/api/ledger.ts'
 import { Refusal } from '../shared/components.tsx'
 import { plain } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
@@ -48,7 +48,10 @@ export function StatementButton({
   }
   const draft = async (given: Readonly<Record<string, string>>): Promise<void> => {
     const body = order.body(given)
-    setPreview({ body, drafted: await apiRequest<DraftedResponse>('v1/view/ledger/draft', { body }) })
+    setPreview({
+      body,
+      drafted: await apiRequest<DraftedResponse>('v1/view/ledger/draft', { body }),
+    })
   }
   const open = (): void => {
     setPreview(undefined)

@@ -225,7 +225,9 @@ interface MonthRow {
 }
 
 const lostIn = (rows: ReportResponse['rows']): string =>
-  String(rows.reduce((sum, row) => sum + failedTaskCost({ ...row, amount: BigInt(row.amount) }), 0n))
+  String(
+    rows.reduce((sum, row) => sum + failedTaskCost({ ...row, amount: BigInt(row.amount) }), 0n),
+  )
 
 function monthsOf({ rows }: ReportResponse): readonly MonthRow[] {
   const months = Map.groupBy(rows, ({ of }) => of[0]!)

@@ -5,7 +5,7 @@ import { grouped } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { useResponse } from '../shared/live.ts'
 import { withQuery } from '../shared/route.ts'
-import { states, withFilterValue, filterValue, type Field } from './filter-syntax.ts'
+import { filterValue, states, withFilterValue, type Field } from './filter-syntax.ts'
 
 const pollIntervalMs = 60_000
 

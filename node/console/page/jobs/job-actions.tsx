@@ -10,7 +10,7 @@ import { Refused } from '../shared/session.ts'
 import { AlterForm } from './alter-form.tsx'
 import { actionsFor, type JobAction } from './available-actions.ts'
 import { sendJobRequest, type RequestOptions } from './job-requests.ts'
-import { RequestForm, namesOf } from './request-form.tsx'
+import { namesOf, RequestForm } from './request-form.tsx'
 
 const labels: Readonly<Record<JobAction, string>> = {
   hold: 'Hold',

@@ -5,7 +5,7 @@ import type { JobSummary } from '../../../http/api/jobs.ts'
 import { Ago, JobState, Money, type Column } from '../shared/components.tsx'
 import { plain } from '../shared/format.ts'
 import type { Inside, Shown } from '../shared/html.ts'
-import { preferenceOf, setPreference, isExact } from '../shared/preferences.ts'
+import { isExact, preferenceOf, setPreference } from '../shared/preferences.ts'
 import { linkTo } from '../shared/route.ts'
 import { TaskBar } from './task-bar.tsx'
 

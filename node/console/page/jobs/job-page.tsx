@@ -17,7 +17,7 @@ const JobHistory = later('JobHistory', () => import('./job-history.tsx'))
 const Log = later('Log', () => import('./log/log-page.tsx'))
 const Results = later('Results', () => import('./results-page.tsx'))
 const NotifyOnEnd = later('NotifyOnEnd', () => import('./notify-button.tsx'))
-const Why = later('Why', () => import('./why-page.tsx'))
+const Why = later('Why', () => import('./placement-page.tsx'))
 
 function Script({ job }: { job: JobDetail }): Shown {
   return (
@@ -28,16 +28,17 @@ function Script({ job }: { job: JobDetail }): Shown {
 }
 
 /** Tabs by route segment. The first tab has none. */
-const tabs: Readonly<Record<string, (props: { job: JobDetail; query: PageRoute['query'] }) => Shown>> =
-  {
-    '': JobTasks,
-    why: Why,
-    log: Log,
-    results: Results,
-    money: JobCost,
-    script: Script,
-    acts: JobHistory,
-  }
+const tabs: Readonly<
+  Record<string, (props: { job: JobDetail; query: PageRoute['query'] }) => Shown>
+> = {
+  '': JobTasks,
+  why: Why,
+  log: Log,
+  results: Results,
+  money: JobCost,
+  script: Script,
+  acts: JobHistory,
+}
 
 const labels: Readonly<Record<string, string>> = {
   '': 'tasks',

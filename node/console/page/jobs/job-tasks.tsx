@@ -16,7 +16,7 @@ import { CostLine } from './job-cost.tsx'
 import { memoryText } from './memory-text.ts'
 import { ObstacleAdvice } from './obstacle.tsx'
 import { ResubmitFailed } from './resubmit-failed.tsx'
-import { TaskFields } from './task-fields.tsx'
+import { TaskFields } from './task-map.tsx'
 import { causesOf, describeTask } from './task-text.ts'
 
 const JobActions = later('JobActions', () => import('./job-actions.tsx'))

@@ -9,7 +9,7 @@ import type { Shown } from '../shared/html.ts'
 import { later } from '../shared/lazy-page.tsx'
 import { useResponse } from '../shared/live.ts'
 import { linkTo, replaceRoute, withQuery, type PageRoute } from '../shared/route.ts'
-import { download, currentSigner, type Refused } from '../shared/session.ts'
+import { currentSigner, download, type Refused } from '../shared/session.ts'
 import { listCommand, parseFilter } from './filter-syntax.ts'
 import { useColumns } from './job-columns.tsx'
 
@@ -21,7 +21,10 @@ const pageSize = 40
 /** Margin for the site's clock, which is known only to within one round trip. */
 const clockGapMs = 1_000
 
-export function Jobs({ query, seesOthers }: Pick<PageRoute, 'query'> & { seesOthers: boolean }): Shown {
+export function Jobs({
+  query,
+  seesOthers,
+}: Pick<PageRoute, 'query'> & { seesOthers: boolean }): Shown {
   const [kind, text] = [query.get('kind') ?? '', query.get('like') ?? '']
   const [skip, whose] = [Number(query.get('skip') ?? 0), query.get('whose') ?? '']
   const sort = query.get('sort') ?? ''

@@ -5,7 +5,7 @@ import { plain, plural } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { actionsFor, signals } from './available-actions.ts'
 import type { RequestOptions } from './job-requests.ts'
-import { movedText } from './moved-text.ts'
+import { movedText } from './move-text.ts'
 
 const namesMax = 10
 

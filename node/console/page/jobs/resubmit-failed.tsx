@@ -5,12 +5,12 @@ import { useState } from 'preact/hooks'
 import { formatBytes, formatDuration } from '../../../../protocol/base/units.ts'
 import type { JobDetail, TaskRow, TasksPage } from '../../../http/api/jobs.ts'
 import { Refusal } from '../shared/components.tsx'
-import { plural, grouped } from '../shared/format.ts'
+import { grouped, plural } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { linkTo, withQuery } from '../shared/route.ts'
 import { apiRequest, Refused } from '../shared/session.ts'
 import { moreMemoryMib } from './memory-text.ts'
-import { resubmitQuery, isOutOfMemory, longerQuery, peakOf } from './resubmit-tasks.ts'
+import { isOutOfMemory, longerQuery, peakOf, resubmitQuery } from './resubmit-tasks.ts'
 
 /** The daemon's page size limit, and the maximum number of pages requested. */
 const [rowsMax, pagesMax] = [200, 100]
@@ -28,7 +28,11 @@ export function ResubmitFailed({ job }: { job: JobDetail }): Shown {
         'submit',
         more === 'walltime'
           ? longerQuery(job, rows.filter(isTimeout))
-          : resubmitQuery(job, more === 'memory' ? rows.filter(isOutOfMemory) : rows, more === 'memory'),
+          : resubmitQuery(
+              job,
+              more === 'memory' ? rows.filter(isOutOfMemory) : rows,
+              more === 'memory',
+            ),
       )
     } catch (cause) {
       setProblem(

@@ -7,7 +7,7 @@ import type { ResultFile } from '../../../http/api/jobs.ts'
 import { Refusal } from '../shared/components.tsx'
 import { plain } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
-import { requestBytes, Refused } from '../shared/session.ts'
+import { Refused, requestBytes } from '../shared/session.ts'
 
 const textBytesMax = 256 * 1024
 const imageBytesMax = 20 * 1024 * 1024

@@ -3,7 +3,7 @@
 import type { InputHTMLAttributes } from 'preact'
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { JobSummary } from '../../../http/api/jobs.ts'
-import { age, credits, hundredths, noteText, signs, fullDate, type State } from './format.ts'
+import { age, credits, fullDate, hundredths, noteText, signs, type State } from './format.ts'
 import type { Inside, Shown } from './html.ts'
 import { isExact } from './preferences.ts'
 import type { Refused } from './session.ts'

@@ -11,7 +11,9 @@ const chosen = new Map<string, string>()
 export function preferenceOf(name: string): string {
   return (
     chosen.get(name) ??
-    (currentSession()?.choices ? currentSession()!.choices![name] : localStorage.getItem(`gridnode ${name}`)) ??
+    (currentSession()?.choices
+      ? currentSession()!.choices![name]
+      : localStorage.getItem(`gridnode ${name}`)) ??
     ''
   )
 }
@@ -21,7 +23,8 @@ export function setPreference(name: string, value: string): void {
   chosen.set(name, value)
   localStorage.setItem(`gridnode ${name}`, value)
   // An auditor's preferences stay in the browser. A failure to store one is harmless.
-  if (currentSession()?.choices) void apiRequest('v1/view/choices', { body: { name, value } }).catch(() => {})
+  if (currentSession()?.choices)
+    void apiRequest('v1/view/choices', { body: { name, value } }).catch(() => {})
 }
 
 /** Whether full dates and unrounded amounts are shown, for users who cannot use tooltips. */

@@ -3,13 +3,13 @@
 import { useState } from 'preact/hooks'
 import type { ActRow, ActsPage } from '../../../http/api/console.ts'
 import { Command, Refusal, Table, type Column } from '../shared/components.tsx'
-import { plain, fullDate } from '../shared/format.ts'
+import { fullDate, plain } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { useResponse } from '../shared/live.ts'
 import { linkTo, withQuery, type PageProps } from '../shared/route.ts'
 import { saveCsv } from '../shared/save.ts'
 import { apiRequest, Refused } from '../shared/session.ts'
-import { adminLogCsv } from './site-files.ts'
+import { adminLogCsv } from './csv-exports.ts'
 
 const limit = 100
 const pollIntervalMs = 10_000

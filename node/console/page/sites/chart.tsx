@@ -3,7 +3,7 @@
 import { useEffect, useState } from 'preact/hooks'
 import { fullDate } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
-import { chartShape, shortNames, type ChartLine } from './chart-shape.ts'
+import { chartShape, shortNames, type ChartLine } from './chart-layout.ts'
 
 /** One dash pattern for each line color in the style sheet. */
 export const dashes = ['', '9 4', '2 5', '12 4 2 4', '5 5', '1 7'] as const

@@ -20,9 +20,9 @@ import {
 import { useNarrow } from './chart.tsx'
 import { federationMap, nameMax, type MapNode } from './federation-map.ts'
 import {
+  capacityText,
   debtText,
   federationRows,
-  capacityText,
   problemText,
   type FederationRow,
 } from './federation-rows.ts'

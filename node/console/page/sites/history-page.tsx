@@ -9,12 +9,12 @@ import type {
 } from '../../../http/api/console.ts'
 import type { OfferRow } from '../../../http/api/jobs.ts'
 import { Command, Money, Refusal, Table, type Column } from '../shared/components.tsx'
-import { clockText, grouped, hundredths, plain, fullDate } from '../shared/format.ts'
+import { clockText, fullDate, grouped, hundredths, plain } from '../shared/format.ts'
 import type { Inside, Shown } from '../shared/html.ts'
 import { useResponse } from '../shared/live.ts'
 import { linkTo, withQuery, type PageProps } from '../shared/route.ts'
 import { saveCsv } from '../shared/save.ts'
-import type { ChartPoint } from './chart-shape.ts'
+import type { ChartPoint } from './chart-layout.ts'
 import { Chart } from './chart.tsx'
 import {
   marketCsv,

@@ -4,7 +4,7 @@
 import { csvText, type Cell } from '../../../../protocol/accounting/csv.ts'
 import type { HistoryPoint, MarketResponse, OwnPoint } from '../../../http/api/console.ts'
 import type { OfferRow } from '../../../http/api/jobs.ts'
-import type { ChartPoint } from './chart-shape.ts'
+import type { ChartPoint } from './chart-layout.ts'
 
 export const spans = [2, 14, 90] as const
 export const sitesMax = 6

@@ -6,7 +6,7 @@ import type { SessionResponse, TradeResponse } from '../../../http/api/console.t
 import type { OfferRow, PeerRow } from '../../../http/api/jobs.ts'
 import type { InviteResponse } from '../../../http/api/site.ts'
 import { Command, Refusal } from '../shared/components.tsx'
-import { clockText, plain, fullDate } from '../shared/format.ts'
+import { clockText, fullDate, plain } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { useResponse } from '../shared/live.ts'
 import { linkTo } from '../shared/route.ts'

@@ -1,7 +1,11 @@
 // The page of one site: its advertised resources and attributes, its price list, and its recent
 // history.
 
-import { guestsText, formatMultiplier, describePriceTerms } from '../../../../protocol/accounting/price-list.ts'
+import {
+  describePriceTerms,
+  formatMultiplier,
+  guestsText,
+} from '../../../../protocol/accounting/price-list.ts'
 import { formatBytes, formatDuration, formatPermille } from '../../../../protocol/base/units.ts'
 import type { PromisesRow } from '../../../http/api/console.ts'
 import type { OfferRow } from '../../../http/api/jobs.ts'

@@ -15,8 +15,8 @@ import {
   type SortedColumn,
 } from '../shared/sorted-table.tsx'
 import { useNarrow } from './chart.tsx'
-import { queueCsv } from './site-files.ts'
-import { describeStart, pointsText, describeQueue } from './site-text.ts'
+import { queueCsv } from './csv-exports.ts'
+import { describeQueue, describeStart, pointsText } from './site-text.ts'
 
 const pollIntervalMs = 10_000
 
@@ -150,4 +150,8 @@ const short: readonly Column[] = [
 
 const sumOfPoints: Column = { ...total, cell: (row) => pointsText(row) }
 
-const startColumn: Column = { ...textColumn('goes when', describeStart), title: 'start', wide: true }
+const startColumn: Column = {
+  ...textColumn('goes when', describeStart),
+  title: 'start',
+  wide: true,
+}

@@ -54,7 +54,9 @@ export function SiteActions({ isDrained }: { isDrained: boolean }): Shown {
         <button
           type="button"
           class="plain"
-          onClick={() => report(apiRequest<ReloadResponse>('v1/reload', { body: {} }).then(describeReload))}
+          onClick={() =>
+            report(apiRequest<ReloadResponse>('v1/reload', { body: {} }).then(describeReload))
+          }
         >
           Reload config
         </button>

@@ -3,7 +3,7 @@
 import type { Finding, HealthCheck, HealthResponse } from '../../../http/api/health.ts'
 import type { NodeInfo, OfferRow, PeerRow } from '../../../http/api/jobs.ts'
 import { Ago, Command, Refusal } from '../shared/components.tsx'
-import { clockText, hundredths, plural, sentence, fullDate } from '../shared/format.ts'
+import { clockText, fullDate, hundredths, plural, sentence } from '../shared/format.ts'
 import type { Inside, Shown } from '../shared/html.ts'
 import { later } from '../shared/lazy-page.tsx'
 import { useResponse } from '../shared/live.ts'
@@ -69,7 +69,9 @@ function Overview(): Shown {
           <p class="note">{health.holding.map((check) => check.replace('_', ' ')).join(', ')}</p>
         </details>
       )}
-      <SiteActions isDrained={health.findings.some(({ todo: how }) => how === 'gridnode undrain')} />
+      <SiteActions
+        isDrained={health.findings.some(({ todo: how }) => how === 'gridnode undrain')}
+      />
       <Tiles offer={own} />
       <dl class="figures">
         {facts.map(([name, text]) => (

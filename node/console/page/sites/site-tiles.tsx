@@ -9,7 +9,7 @@ import { grouped, hundredths, plain, plural } from '../shared/format.ts'
 import type { Inside, Shown } from '../shared/html.ts'
 import { useResponse } from '../shared/live.ts'
 import { linkTo, withQuery } from '../shared/route.ts'
-import { secondsText, describeToday } from './site-text.ts'
+import { describeToday, secondsText } from './site-text.ts'
 import { Spark } from './sparkline.tsx'
 
 const pollIntervalMs = 60_000

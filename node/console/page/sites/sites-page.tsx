@@ -46,7 +46,10 @@ export function Sites({ query }: Pick<PageRoute, 'query'>): Shown {
   const rows = last.current?.toSorted(
     (a, b) => Number(b.own) - Number(a.own) || (a.site < b.site ? -1 : 1),
   )
-  const free = (rows ?? []).reduce((sum, row) => sum + (unavailableReason(row) ? 0 : row.coresFree), 0)
+  const free = (rows ?? []).reduce(
+    (sum, row) => sum + (unavailableReason(row) ? 0 : row.coresFree),
+    0,
+  )
   const withFree = (rows ?? []).filter((row) => !unavailableReason(row) && row.coresFree > 0).length
   // The offers include the local site's, but the reliability rows do not.
   const all = promises && promises.length + 1

@@ -4,7 +4,7 @@
 import type { DraftFault, DraftResponse } from '../../../http/api/drafts.ts'
 import { plain } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
-import { ownFields, optionButtonLabel } from './submit-options.tsx'
+import { optionButtonLabel, ownFields } from './submit-options.tsx'
 import { draftSummary } from './submit-text.ts'
 
 /** @param applyOption focuses the field of an option, or sets it to `value` */

@@ -5,7 +5,7 @@ import type { DraftJob, TreeResponse } from '../../../http/api/drafts.ts'
 import type { NodeInfo, SubmitResponse } from '../../../http/api/jobs.ts'
 import type { PlanRow, QuoteResponse } from '../../../http/api/quotes.ts'
 import { randomHex, signedNote } from '../shared/notes.ts'
-import { apiRequest, Refused, currentSigner } from '../shared/session.ts'
+import { apiRequest, currentSigner, Refused } from '../shared/session.ts'
 import type { Dropped } from './dropped.ts'
 import { sendOnce } from './send-once.ts'
 import { withTimestamps, type Members } from './timestamps.ts'
@@ -78,7 +78,8 @@ export function isDefiniteError(error: unknown): boolean {
 const sendSigned = sendOnce<Signed, SubmitResponse>({
   isAnswer: isDefiniteError,
   async send({ id, note, change }) {
-    if (Object.keys(change).length === 0) return apiRequest<SubmitResponse>('v1/jobs', { text: note })
+    if (Object.keys(change).length === 0)
+      return apiRequest<SubmitResponse>('v1/jobs', { text: note })
     const { site, user, key, at } = currentSigner()
     const { note: alter } = await signedNote(
       'request',

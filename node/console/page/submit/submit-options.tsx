@@ -5,7 +5,7 @@ import type { PromptLine } from '../../../../protocol/scripts/options/prompts.ts
 import type { DraftResponse, DraftRow } from '../../../http/api/drafts.ts'
 import { plain } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
-import { promptValue, withPromptValue, withoutPromptValues } from './prompt-values.ts'
+import { promptValue, withoutPromptValues, withPromptValue } from './prompt-values.ts'
 
 interface Field {
   readonly option: string
@@ -86,7 +86,7 @@ function Prompts({
   change: (part: Change) => void
 }): Shown {
   return (
-    <div class={['form', 'questions'].join(' ')}>
+    <div class="form prompts">
       {asks.map((prompt) => {
         const { name, question, value, range, choices } = prompt
         const wrong = draft?.wrong[name]

@@ -19,8 +19,8 @@ import { mayExport } from '../../../rules/jobs/users/account-map.ts'
 import { allocationNamed } from '../../../rules/jobs/users/allowance.ts'
 import { ineligibilityOf, type IneligibleReason } from '../../../rules/market/announce.ts'
 import {
-  priceAttributes,
   offerAttributes,
+  priceAttributes,
   pricesOf,
   type ClusterOffer,
 } from '../../../rules/market/offer.ts'
@@ -109,23 +109,28 @@ function whyUnfit(
     document.requirements === '' ? undefined : compileRequirement(document.requirements)
   const usesCredit = !own && allocationNamed(self.people, document) === undefined
   const owner = { user: document.user, project: document.project ?? '' }
-  return ineligibilityOf(document, compiled?.ok ? compiled.value : undefined, microcredits(microcreditsMax), {
-    offer,
-    own,
-    up: true,
-    rank: 0n,
-    attributes: {
-      ...offerAttributes(offer),
-      ...priceAttributes(offer, pricedTask(self.site, document), now),
+  return ineligibilityOf(
+    document,
+    compiled?.ok ? compiled.value : undefined,
+    microcredits(microcreditsMax),
+    {
+      offer,
+      own,
+      up: true,
+      rank: 0n,
+      attributes: {
+        ...offerAttributes(offer),
+        ...priceAttributes(offer, pricedTask(self.site, document), now),
+      },
+      mayGo: own || mayExport(self.accounts, owner, offer.site),
+      taskCap: highestCap({ self }, document, offer, 1_000),
+      creditLeft: !usesCredit
+        ? undefined
+        : (view.get('ledgerCredits', `${offer.site}>${self.site}`)?.limit ??
+          offer.credit ??
+          microcredits(0n)),
     },
-    mayGo: own || mayExport(self.accounts, owner, offer.site),
-    taskCap: highestCap({ self }, document, offer, 1_000),
-    creditLeft: !usesCredit
-      ? undefined
-      : (view.get('ledgerCredits', `${offer.site}>${self.site}`)?.limit ??
-        offer.credit ??
-        microcredits(0n)),
-  })?.reason
+  )?.reason
 }
 
 /**

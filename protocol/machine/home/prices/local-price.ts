@@ -19,7 +19,10 @@ export function ownPrice({ view, self, now }: Turn, document: JobDocument): OwnP
   const offer = view.get('offers', self.site)?.offer
   const isGranted = allocationNamed(self.people, document) !== undefined
   if (factorPermille === 0 || isGranted || !offer) return undefined
-  return { rates: currentPriceOf(offer, pricedTask(self.site, document), now).rates, factorPermille }
+  return {
+    rates: currentPriceOf(offer, pricedTask(self.site, document), now).rates,
+    factorPermille,
+  }
 }
 
 /** Returns the maximum cost of one task at the home. */

@@ -97,7 +97,10 @@ export function strandedHolds(
  * Returns why the allocation cannot be spent now. [GRANT-3] A member's log may contain holds that
  * the local log has lost. [DELIVER-8] Cosignatures cannot be requested from witnesses yet.
  */
-export function whyAllocationSuspended(turn: Turn, grant: GrantRecord | undefined): string | undefined {
+export function whyAllocationSuspended(
+  turn: Turn,
+  grant: GrantRecord | undefined,
+): string | undefined {
   const site = grant && unclosedMember(turn.view)
   if (grant && site !== undefined && !isOfCurrentEpoch(turn.view, grant)) {
     return (

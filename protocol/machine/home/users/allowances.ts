@@ -9,13 +9,13 @@ import {
   type Microcredits,
 } from '../../../base/units.ts'
 import {
+  allowanceStatusOf,
   monthsOfPeriod,
   nearlySpentOf,
   slicedProject,
-  allowanceStatusOf,
+  type AllowanceStatus,
   type NearlySpent,
   type Payer,
-  type AllowanceStatus,
 } from '../../../rules/jobs/users/allowance.ts'
 import { periodOf } from '../../../rules/jobs/users/slices.ts'
 import type { Obstacle } from '../../../rules/jobs/wait-reason.ts'

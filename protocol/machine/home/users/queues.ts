@@ -16,11 +16,11 @@ import {
   noUse,
   pointParts,
   pointsOf,
-  queueOf,
   queueHeadroom,
+  queueOf,
   type PointParts,
-  type QueueRefusal,
   type QueueHeadroom,
+  type QueueRefusal,
   type QueueRule,
   type QueueRules,
   type QueueUse,
@@ -226,7 +226,10 @@ function orderOf(turn: Ordering, jobs: readonly Job[]): (a: Job, b: Job) => numb
 }
 
 /** Returns the priority points of each job. Jobs without an existing queue have no entry. */
-export function jobPriorities(turn: Ordering, jobs: readonly Job[]): ReadonlyMap<JobId, PointParts> {
+export function jobPriorities(
+  turn: Ordering,
+  jobs: readonly Job[],
+): ReadonlyMap<JobId, PointParts> {
   const rules = turn.self.queues
   const all = new Map<JobId, PointParts>()
   if (!rules) return all

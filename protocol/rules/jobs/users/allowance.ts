@@ -131,7 +131,11 @@ export type AllowanceStatus = Spending & {
  * [ALLOW-2] [ALLOW-6] [ALLOW-7] Computes the remaining allowance. `own` is the requesting user's
  * spending within a project.
  */
-export function allowanceStatusOf(payer: Payer, all: Spending, own: Spending = all): AllowanceStatus {
+export function allowanceStatusOf(
+  payer: Payer,
+  all: Spending,
+  own: Spending = all,
+): AllowanceStatus {
   const { gets, beyond, over } = payer.allowance
   const used = all.spent + all.held
   const max = beyond === 'slow' ? gets + over : gets

@@ -115,7 +115,8 @@ t('tasks with working directories of their own share the directory above', () =>
 
 t('a time with an offset from UTC is that instant in every time zone', () => {
   const instant = (text: string): string => {
-    const { begin } = from(['drmaa_remote_command', 'fit', 'drmaa_start_time', text]).generated.options
+    const { begin } = from(['drmaa_remote_command', 'fit', 'drmaa_start_time', text]).generated
+      .options
     return new Date(beginEpochMs(begin, Date.parse('2026-12-31T23:30Z'))!).toISOString()
   }
   assert.equal(

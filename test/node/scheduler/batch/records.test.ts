@@ -95,7 +95,8 @@ t("a word for a job's script goes into no pipe, and into no file of the node's",
   }
   assert.equal(readFileSync(key, 'utf8'), 'secret')
   const plain = join(own, 'plain')
-  for (const word of [...words, ...words]) await writeControlFiles(shell, [plain], word, undefined, never)
+  for (const word of [...words, ...words])
+    await writeControlFiles(shell, [plain], word, undefined, never)
   assert.equal(readFileSync(`${plain}.signal`, 'utf8'), 'USR1\nUSR1\n')
   assert.ok(existsSync(`${plain}.again`))
 })

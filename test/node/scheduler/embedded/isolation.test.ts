@@ -224,5 +224,8 @@ Max open files            1024                 500000               files
   assert.equal(lowerLimit(own, 'fsize', Infinity), { options: [], most: Infinity })
   assert.equal(lowerLimit(own, 'nproc', 3_000), { options: [], most: 3_000 })
   assert.equal(lowerLimit(own, 'nproc', 10_000), { options: [], most: 3_000 })
-  assert.equal(lowerLimit(own, 'nofile', 65_536), { options: ['--nofile=1024:65536'], most: 65_536 })
+  assert.equal(lowerLimit(own, 'nofile', 65_536), {
+    options: ['--nofile=1024:65536'],
+    most: 65_536,
+  })
 })

@@ -8,7 +8,10 @@ import { schedulerGpuModel } from '../../../../node/scheduler/batch/limits.ts'
 import { indexRows } from '../../../../node/scheduler/batch/rows.ts'
 import { batchShell, failureOf } from '../../../../node/scheduler/batch/shell.ts'
 import { largestTasks } from '../../../../node/scheduler/largest.ts'
-import { querySlurmAccounting, parseAccounting } from '../../../../node/scheduler/slurm/accounting.ts'
+import {
+  parseAccounting,
+  querySlurmAccounting,
+} from '../../../../node/scheduler/slurm/accounting.ts'
 import {
   parseCounts,
   parseNodes,

@@ -120,7 +120,8 @@ t('the accounting and the log of completed jobs tell the two apart, too', async 
     }
     const missing = [{ tag, jobId: '7', tasks: 1, positions: [0], user: 'grid' }]
     const dialect = slurmDialect({ stateDirectory: '/x', memoryEnforced })
-    return (await dialect.queryAccounting?.(shell, missing, new AbortController().signal))?.[0]?.phase
+    return (await dialect.queryAccounting?.(shell, missing, new AbortController().signal))?.[0]
+      ?.phase
   }
   assert.equal(
     [await gone('0:9', true), await gone('137:0', true), await gone('0:9', false)],

@@ -146,7 +146,10 @@ t('money is told by the same tasks, and both by the records alone', () => {
     endsAboutEpochMs: 40 * minute,
     costsAbout: '10000000',
   })
-  assert.equal(estimateCompletion(tables, { ...job, state: { kind: 'ended' } } as Job, 20 * minute), {})
+  assert.equal(
+    estimateCompletion(tables, { ...job, state: { kind: 'ended' } } as Job, 20 * minute),
+    {},
+  )
   tables.get('homeTasks')!.clear()
   const endAt = (nowMs: number): unknown => estimateCompletion(tables, job, nowMs).endsAboutEpochMs
   assert.equal(

@@ -59,6 +59,9 @@ t('each job counts on the day on which its last task ended, and only those of th
 t('an amount is shared out by core time, or by tasks where that is not known', () => {
   const sums = { tasks: 3, failed: 1, coreSeconds: 10, amount: 100n }
   assert.equal([failedTaskCost(sums), failedTaskCost({ ...sums, failedSeconds: 9 })], [33n, 90n])
-  assert.equal([failedTaskCost({ ...sums, failed: 0 }), failedTaskCost({ ...sums, failedSeconds: 99 })], [0n, 100n])
+  assert.equal(
+    [failedTaskCost({ ...sums, failed: 0 }), failedTaskCost({ ...sums, failedSeconds: 99 })],
+    [0n, 100n],
+  )
   assert.equal(failedTaskCost({ ...sums, coreSeconds: 0 }), 33n)
 })

@@ -7,9 +7,9 @@ import type { Tables } from '../../../../protocol/base/tables.ts'
 import { microcredits } from '../../../../protocol/base/units.ts'
 import {
   endWork,
+  logRenewal,
   sealEpoch,
   sealRotation,
-  logRenewal,
 } from '../../../../protocol/machine/federation/restore.ts'
 import { volatileTables } from '../../../../protocol/machine/model/tables.ts'
 import {

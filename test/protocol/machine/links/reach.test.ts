@@ -119,7 +119,8 @@ t('[CLOSE-1] nothing is closed with a site before it was looked for', () => {
 t('[LINK-3] who is not reached is taken for away, each time for longer', () => {
   const [world, a, , c] = circle()
   grant(world, a, c, 9n)
-  const isAway = (): boolean => !mayBeReachable({ view: view(a), self: a.self, now: world.nowMs }, c.name)
+  const isAway = (): boolean =>
+    !mayBeReachable({ view: view(a), self: a.self, now: world.nowMs }, c.name)
   assert.ok(!isAway())
   for (const seconds of [15, 30, 60]) {
     a.effects.length = 0

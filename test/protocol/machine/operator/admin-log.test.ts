@@ -27,5 +27,8 @@ t('the oldest go when they are too old, or too many', () => {
   }
   world.nowMs += 1
   act('last')
-  assert.equal([acts.size, kept().includes('undrain'), kept().at(-1)], [adminLogEntriesMax, false, 'last'])
+  assert.equal(
+    [acts.size, kept().includes('undrain'), kept().at(-1)],
+    [adminLogEntriesMax, false, 'last'],
+  )
 })

@@ -4,8 +4,8 @@ import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import type { JobId } from '../../../../protocol/base/ids.ts'
 import {
   openInheritance,
-  type TaskFiles,
   type Past,
+  type TaskFiles,
 } from '../../../../protocol/rules/jobs/inherit.ts'
 import { manifestOf, type Manifest } from '../../../../protocol/rules/jobs/manifest.ts'
 import { parseOutputPatterns } from '../../../../protocol/rules/jobs/output-patterns.ts'

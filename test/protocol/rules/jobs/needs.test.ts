@@ -1,9 +1,9 @@
 // What a task needs beyond cores, memory and time: each reason, in order, at home and at the host.
 
 import {
-  chunkMismatch,
-  checkResources,
   checkResourceCombination,
+  checkResources,
+  chunkMismatch,
   needsOf,
   type ResourceRequest,
   type SiteResources,
@@ -84,8 +84,15 @@ t('[NEED-8] what lies in several queues or nodes is not there for one task', () 
     { cores: 4, memory_mib: 1_024, walltime_seconds: 3_600 },
     { cores: 4, memory_mib: 256, walltime_seconds: 86_400 },
   ]
-  const found = (job: ResourceRequest, walltime_seconds: number, has: Partial<SiteResources>): string => {
-    const outcome = checkResourceCombination({ ...job, needs: needsOf(job), walltime_seconds }, { ...site, ...has })
+  const found = (
+    job: ResourceRequest,
+    walltime_seconds: number,
+    has: Partial<SiteResources>,
+  ): string => {
+    const outcome = checkResourceCombination(
+      { ...job, needs: needsOf(job), walltime_seconds },
+      { ...site, ...has },
+    )
     return outcome.ok ? 'fits' : `${outcome.refusal.reason}: ${outcome.refusal.detail}`
   }
   for (const { cores, memory_mib, walltime_seconds } of largest) {

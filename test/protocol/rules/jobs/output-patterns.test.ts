@@ -1,8 +1,8 @@
 // Output patterns: by example, and against a slow matcher that follows the words of the rule.
 
 import {
-  enterName,
   canPrune,
+  enterName,
   matchAtRoot,
   matchName,
   matchOutputs,

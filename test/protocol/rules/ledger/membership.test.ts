@@ -3,14 +3,14 @@
 import type { Hash, SiteName } from '../../../../protocol/base/ids.ts'
 import { limits } from '../../../../protocol/base/limits.ts'
 import {
-  encodeJoinResponse,
   encodeJoinRequest,
+  encodeJoinResponse,
   formatJoinToken,
   joinTokenBytesMax,
   joinTokenPrefix,
   parseJoinToken,
-  readJoinResponse,
   readJoinRequest,
+  readJoinResponse,
   secretHashOf,
   type JoinToken,
 } from '../../../../protocol/rules/ledger/membership.ts'

@@ -15,9 +15,9 @@ import {
 } from '../../../../protocol/rules/jobs/requirements.ts'
 import {
   compareCandidates,
+  ineligibilityOf,
   readAnnouncement,
   sealAnnouncement,
-  ineligibilityOf,
   type Candidate,
 } from '../../../../protocol/rules/market/announce.ts'
 import { offerAttributes } from '../../../../protocol/rules/market/offer.ts'
@@ -217,7 +217,12 @@ t('[ANNOUNCE-3] [ANNOUNCE-4] [ANNOUNCE-5] what one task can have there is enough
   ] as const
   for (const [reason, fits, breaks, said] of cases) {
     assert.equal(why(goodCase({ job: { ...goodJob, ...fits } })), undefined)
-    const found = ineligibilityOf({ ...goodJob, ...breaks }, undefined, microcredits(100n), candidate())
+    const found = ineligibilityOf(
+      { ...goodJob, ...breaks },
+      undefined,
+      microcredits(100n),
+      candidate(),
+    )
     assert.equal(found?.reason, reason)
     assert.match(found?.detail ?? '', said)
   }

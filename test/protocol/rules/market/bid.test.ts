@@ -5,7 +5,7 @@ import { seal } from '../../../../protocol/base/envelope.ts'
 import { limits } from '../../../../protocol/base/limits.ts'
 import { signNote } from '../../../../protocol/base/note.ts'
 import type { Message } from '../../../../protocol/machine/model/messages.ts'
-import { needsOf, type ResourceRequest, type Needs } from '../../../../protocol/rules/jobs/needs.ts'
+import { needsOf, type Needs, type ResourceRequest } from '../../../../protocol/rules/jobs/needs.ts'
 import { sealAnnouncement, type Announcement } from '../../../../protocol/rules/market/announce.ts'
 import {
   considerAnnouncement,

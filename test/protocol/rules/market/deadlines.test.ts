@@ -1,8 +1,8 @@
 // Which sites can still run a task by the times that its owner has set.
 
 import {
-  latestStart,
   capacityInTime,
+  latestStart,
   tasksInTime,
   timesOf,
 } from '../../../../protocol/rules/market/deadlines.ts'

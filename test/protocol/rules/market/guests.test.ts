@@ -3,9 +3,9 @@
 
 import { parseHours } from '../../../../protocol/rules/jobs/hours.ts'
 import {
+  guestBlocker,
   guestSpan,
   guestStartBy,
-  guestBlocker,
   type GuestRules,
 } from '../../../../protocol/rules/market/guests.ts'
 import { assert, suite } from '../../../harness.ts'

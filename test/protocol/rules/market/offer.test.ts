@@ -5,15 +5,15 @@ import { limits } from '../../../../protocol/base/limits.ts'
 import { signNote, type Signer } from '../../../../protocol/base/note.ts'
 import { microcredits } from '../../../../protocol/base/units.ts'
 import {
-  priceAttributes,
-  currentPriceOf,
   considerOffer,
+  currentPriceOf,
   offerAttributes,
   offerClockSkewMsMax,
+  priceAttributes,
   sealOffer,
   type ClusterOffer,
-  type StoredOffer,
   type OfferContext,
+  type StoredOffer,
 } from '../../../../protocol/rules/market/offer.ts'
 import { smallTask, type PricedTask } from '../../../../protocol/rules/market/prices.ts'
 import { assert, suite } from '../../../harness.ts'

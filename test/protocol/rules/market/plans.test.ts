@@ -3,9 +3,9 @@
 import { microcredits } from '../../../../protocol/base/units.ts'
 import {
   bestPlan,
+  capacityInPlan,
   isDominated,
   plansFor,
-  capacityInPlan,
   tasksAtMost,
   undominated,
   type Plan,

@@ -17,7 +17,7 @@ import { describeTask } from '../task-text.ts'
 import { LogBox } from './log-box.tsx'
 import { finderOf, foundMax, type Found } from './log-find.ts'
 import { useLog, type LogReader } from './log-reader.ts'
-import { endOf, bufferBytesMax, startOf } from './log-text.ts'
+import { bufferBytesMax, endOf, startOf } from './log-text.ts'
 
 const streams = ['stdout', 'stderr'] as const
 

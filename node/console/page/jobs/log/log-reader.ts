@@ -7,8 +7,8 @@ import { withQuery } from '../../shared/route.ts'
 import { apiRequest, Refused } from '../../shared/session.ts'
 import { whileVisible } from '../../shared/while-visible.ts'
 import {
-  endOf,
   bufferBytesMax,
+  endOf,
   noText,
   startOf,
   withNewer,

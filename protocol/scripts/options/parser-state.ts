@@ -164,12 +164,20 @@ export function noteQueues(reading: Reading, option: ParsedOption): void {
 }
 
 /** Applies a parsed value, or records its error. */
-export function applyValue(reading: Reading, option: ParsedOption, read: Outcome<JobOptions, BadValue>): void {
+export function applyValue(
+  reading: Reading,
+  option: ParsedOption,
+  read: Outcome<JobOptions, BadValue>,
+): void {
   if (read.ok) applyOption(reading, option, read.value)
   else refuseValue(reading, option, read.refusal)
 }
 
-export function refuseValue(reading: Reading, option: ParsedOption, { detail, unless }: BadValue): void {
+export function refuseValue(
+  reading: Reading,
+  option: ParsedOption,
+  { detail, unless }: BadValue,
+): void {
   if (unless === undefined) addError(reading, option, 'bad_value', detail)
   else addOverridableError(reading, option, { reason: 'bad_value', detail, unless: [unless] })
 }

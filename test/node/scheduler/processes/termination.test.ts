@@ -1,7 +1,7 @@
 // Tests which processes of a task are asked to end first, and which wait for them.
 
-import { planTermination } from '../../../../node/scheduler/processes/end-request.ts'
 import type { Member } from '../../../../node/scheduler/processes/task-processes.ts'
+import { planTermination } from '../../../../node/scheduler/processes/termination.ts'
 import { assert, suite } from '../../../harness.ts'
 
 const t = suite('asking a task to end')

@@ -8,8 +8,8 @@ import { Money, Refusal, Table, type Column } from '../shared/components.tsx'
 import { clockText, credits, plain, plural, sentence } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { useResponse } from '../shared/live.ts'
+import { describeRound } from './placement-text.ts'
 import { policyRows, type PolicyRow } from './policies.ts'
-import { describeRound } from './why-text.ts'
 
 type Round = WhyResponse['rounds'][number]
 

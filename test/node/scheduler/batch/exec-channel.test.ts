@@ -13,8 +13,8 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
+import { execArguments } from '../../../../node/scheduler/batch/exec-channel.ts'
 import { batchScript } from '../../../../node/scheduler/batch/job-script.ts'
-import { execArguments } from '../../../../node/scheduler/batch/visit.ts'
 import type { LocalAccount, Submission } from '../../../../node/scheduler/driver.ts'
 import { run, spawnPiped, type Piped } from '../../../../node/scheduler/processes/exec.ts'
 import { accountArguments } from '../../../../node/scheduler/processes/switch-account.ts'

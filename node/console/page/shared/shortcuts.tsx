@@ -2,7 +2,7 @@
 
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { Shown } from './html.ts'
-import { preferenceOf, setPreference, isExact } from './preferences.ts'
+import { isExact, preferenceOf, setPreference } from './preferences.ts'
 
 const setting = 'single keys'
 const goMs = 1_500

@@ -98,7 +98,9 @@ export function openTermination(): TerminationStep {
       if (!seen.has(pid) && (signaled.has(parent) || helpers.has(parent))) helpers.add(pid)
       seen.add(pid)
     }
-    const { terminate, stop, leave } = planTermination(members.filter(({ pid }) => !helpers.has(pid)))
+    const { terminate, stop, leave } = planTermination(
+      members.filter(({ pid }) => !helpers.has(pid)),
+    )
     for (const pid of stop) sendSignal(pid, 'SIGSTOP')
     // The task may be suspended.
     for (const pid of leave) sendSignal(pid, 'SIGCONT')
