@@ -93,9 +93,9 @@ t('leads from one failed task to the next', () => {
   assert.equal(
     [stepsFrom(job, 3), stepsFrom(job, 7), stepsFrom(job, 9)],
     [
-      { after: 9, words: 'failed 1 of 2' },
-      { before: 3, after: 9, words: '2 failed' },
-      { before: 3, words: 'failed 2 of 2' },
+      { after: 9, label: 'failed 1 of 2' },
+      { before: 3, after: 9, label: '2 failed' },
+      { before: 3, label: 'failed 2 of 2' },
     ],
   )
   const many = { ...job, tasks: { ...job.tasks, failed: 4_000 } }
@@ -142,13 +142,12 @@ t('says why the best site got its tasks, and who got the others', () => {
   }
   assert.equal(
     describeRound(round),
-    'alder got 7 of 19 tasks, all that it had room for: it costs ' +
-      'nothing. birch got the other 12, for at most 6.00 cr each.',
+    'alder was awarded 7 of 19 tasks, its full capacity: it is free of ' +
+      'charge. birch was awarded the other 12, at most 6.00 cr per task.',
   )
   assert.equal(
     describeRound({ ...round, rows: round.rows.slice(0, 1) }),
-    'birch got all 12 tasks: it ' +
-      'was the only one that made an offer, for at most 6.00 cr each.',
+    'birch was awarded all 12 tasks: it was the only bidder, at most 6.00 cr per task.',
   )
   const equal = {
     ...round,
@@ -158,9 +157,9 @@ t('says why the best site got its tasks, and who got the others', () => {
   }
   assert.equal(
     describeRound(equal, 4),
-    'birch got 4 of the first 8 tasks, all that it had room for: ' +
-      'both bids were equal, for at most 3.00 cr each. cedar got the other 4, for at most 3.00 cr ' +
-      'each. 4 more tasks followed when slots were free.',
+    'birch was awarded 4 of the first 8 tasks, its full capacity: ' +
+      'both bids were equal, at most 3.00 cr per task. cedar was awarded the other 4, ' +
+      'at most 3.00 cr per task. 4 more tasks followed when slots became free.',
   )
   assert.equal(policyRows(round), [], 'every policy comes to the same')
   const otherPolicies = [

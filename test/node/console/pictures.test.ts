@@ -38,10 +38,10 @@ const looksTaken = folder === undefined ? looks.slice(0, 2) : looks
 /** What is pressed on a page before its picture is taken, and what comes of that. */
 const presses: Readonly<Record<string, { readonly press: string; readonly comes: string }>> = {
   'accept-claim': { press: 'text=/^Accept/', comes: 'text=You will accept' },
-  'dispute-claim': { press: 'text=Dispute\u2026', comes: 'text=why, for both ledgers' },
-  proof: { press: 'td >> text=cedar.example', comes: 'text=Where they differ' },
-  verified: { press: 'text=Check the ledgers', comes: 'table' },
-  exact: { press: 'text=whole dates and exact sums', comes: 'text=0.000000' },
+  'dispute-claim': { press: 'text=Dispute\u2026', comes: 'text=reason, recorded in both ledgers' },
+  proof: { press: 'td >> text=cedar.example', comes: 'h2:text-is("Differences")' },
+  verified: { press: 'text=Verify the federation', comes: 'table' },
+  exact: { press: 'text=exact values', comes: 'text=0.000000' },
 }
 
 /** Texts that do not fit into their boxes and cannot be scrolled. */

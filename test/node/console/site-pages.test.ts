@@ -25,12 +25,15 @@ t('how a site has kept its word', () => {
   const row = { site: 'b', standing: 502, tasks: 12, accepted: '12400000', refused: '0' }
   assert.equal(
     reliabilityText(row),
-    'Lately it ran 12 tasks for this site, for 12.40 cr, as agreed. ' +
-      'That gives it 502 of 1000 for keeping its word; a stranger has 500.',
+    'It recently ran 12 tasks for this site, for 12.40 cr, as agreed. ' +
+      'Its reliability is 502 of 1000; a new site starts at 500.',
   )
-  assert.match(reliabilityText({ ...row, refused: '300000' }), 'after 0.30 cr was taken off')
-  assert.match(reliabilityText({ ...row, standing: 0 }), 'proof that it lied')
-  assert.match(reliabilityText({ ...row, standing: 500, tasks: 0 }), 'accounts were compared since')
+  assert.match(reliabilityText({ ...row, refused: '300000' }), 'after 0.30 cr was deducted')
+  assert.match(reliabilityText({ ...row, standing: 0 }), 'evidence that this site misbehaved')
+  assert.match(
+    reliabilityText({ ...row, standing: 500, tasks: 0 }),
+    'none since the accounts were last reconciled',
+  )
 })
 
 t('a drain says in numbers what it means', () => {
@@ -39,24 +42,24 @@ t('a drain says in numbers what it means', () => {
   assert.equal(
     describeDrain({ ...none, running: 108, queued: 1, waiting: 1_214, lastEndEpochMs }).slice(0, 3),
     [
-      `108 tasks go on, the last until ${clockText(lastEndEpochMs)} at the latest.`,
-      "1 task in the scheduler's queue goes on, too.",
-      '1,214 waiting tasks of your own users go to other sites, or wait.',
+      `108 tasks continue, the last until ${clockText(lastEndEpochMs)} at the latest.`,
+      "1 task in the scheduler's queue also continues.",
+      '1,214 pending tasks of local users will run at other sites or stay pending.',
     ],
   )
   assert.equal(
     describeDrain({ ...none, running: 1, lastEndEpochMs })[0],
-    `1 task goes on, until ${clockText(lastEndEpochMs)} at the latest.`,
+    `1 task continues, until ${clockText(lastEndEpochMs)} at the latest.`,
   )
   assert.equal(describeDrain(none).length, 2)
-  assert.equal(describeDrain(none)[0], 'No task runs here.')
+  assert.equal(describeDrain(none)[0], 'No tasks are running here.')
 })
 
 t('a reload names what counts now, and what counts later', () => {
-  assert.equal(describeReload({ live: [], restart: [] }), 'Nothing has changed in the config.')
+  assert.equal(describeReload({ live: [], restart: [] }), 'The configuration is unchanged.')
   assert.equal(
     describeReload({ live: ['tariff.task'], restart: ['api.socket_mode'] }),
-    'Counts now: tariff.task. Counts when the node is started again: api.socket_mode.',
+    'Applied: tariff.task. Takes effect after a restart: api.socket_mode.',
   )
 })
 
@@ -108,11 +111,11 @@ t('today is counted from midnight, UTC, and says so', () => {
     words.startsWith('(since 00:00 UTC') &&
       words.endsWith(
         '): earned 41.20, spent ' +
-          '18.05 cr · 1,204 tasks for us, 388 for others · 2 lost with their hosts',
+          '18.05 cr · 1,204 tasks for local users, 388 for other sites · 2 lost at their hosts',
       ),
     words,
   )
-  assert.ok(describeToday({ ...today, tasksLost: 0 }).endsWith('388 for others'))
+  assert.ok(describeToday({ ...today, tasksLost: 0 }).endsWith('388 for other sites'))
   assert.equal([0, 0.31, 12.2].map(secondsText), ['0.1\u00a0s', '0.3\u00a0s', '13\u00a0s'])
 })
 
@@ -130,15 +133,15 @@ t('the queue says when a job goes, and what its points are made of', () => {
       { jobs: 9, rows: [row, { ...row, opensEpochMs }] },
     ].map(describeQueue),
     [
-      'No job waits for a place.',
-      '1 job waits with 1 task.',
-      '9 jobs wait with 2 tasks in the first 2, 1 of the jobs until the queue opens.',
+      'No jobs are pending.',
+      '1 pending job with 1 task.',
+      '9 pending jobs with 2 tasks in the first 2; 1 job in a closed queue.',
     ],
   )
   const parts = { queue: 0, owner: 200, waited: 1_440, priority: -50, used: 60 }
   assert.equal(
     pointsText({ ...row, points: 1_530, parts }),
-    '1,530 = 200 user + 1,440 waited − 50 wish − 60 used',
+    '1,530 = 200 user + 1,440 age − 50 priority − 60 usage',
   )
   assert.equal(
     pointsText({
@@ -155,7 +158,7 @@ t('the queue says when a job goes, and what its points are made of', () => {
       points: 50,
       parts: { ...parts, owner: 0, waited: 0, used: 0, priority: 50 },
     }),
-    '50 (wish)',
+    '50 (priority)',
   )
   assert.equal(describeStart({ ...row, note: 'waiting for an auction' }), 'waiting for an auction')
 })

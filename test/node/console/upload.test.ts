@@ -43,9 +43,9 @@ t('what the site has, and what cannot be read, is known before anything is sent'
   assert.equal(
     [uploadText(4, 13, told.at(-1)!), uploadText(1, 10, told.at(-1)!), uploadText(2, 44, told[0]!)],
     [
-      '4 files, 13 B; 10 B are there already',
-      '1 file, 10 B, all there already',
-      `2 files, 44 B; looked through ${Math.floor((told[0]!.readBytes / 44) * 100)} %`,
+      '4 files, 13 B; 10 B already uploaded',
+      '1 file, 10 B, all already uploaded',
+      `2 files, 44 B; scanned ${Math.floor((told[0]!.readBytes / 44) * 100)} %`,
     ],
   )
 })

@@ -53,9 +53,9 @@ export async function staysEnded({
   await ended.reload()
   await ended.waitForSelector('text=no longer logged in')
   await site.stop()
-  await other.waitForSelector('text=Not connected since')
+  await other.waitForSelector('text=Disconnected since')
   await site.start()
-  await other.waitForSelector('text=Not connected since', { state: 'detached' })
+  await other.waitForSelector('text=Disconnected since', { state: 'detached' })
   await ended.reload()
   await ended.waitForSelector('text=no longer logged in')
 }
