@@ -21,7 +21,7 @@ t('a browser takes keys back, and lets none in', async () => {
   const node = {
     self: { site },
     requests: {
-      ask: async (question: unknown, isAdmin: boolean) => {
+      request: async (question: unknown, isAdmin: boolean) => {
         asked.push([question, isAdmin])
         return ok({ kind: 'value', value: 'the keys left' })
       },

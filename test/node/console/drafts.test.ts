@@ -82,7 +82,10 @@ t('faults are named by their line or their field, and nothing can be handed in',
   assert.equal([answered.faults, answered.job !== undefined], [[], true])
   assert.match(refused.wrong['memory']!, /expected .*much/)
   assert.match(read('#!/bin/sh\n#GRID --env HERE\n').faults[0]!.words, 'HERE is not set')
-  assert.match(read('#!/bin/sh\n#SBATCH -d afterok:none\n').faults[0]!.words, 'no job none')
+  assert.match(
+    read('#!/bin/sh\n#SBATCH -d afterok:none\n').faults[0]!.words,
+    'dependency none not found',
+  )
   assert.match(read('#!/bin/sh\n', { args: "'" }).faults[0]!.words, 'quote')
 })
 
@@ -128,11 +131,7 @@ t('an earlier job comes back as its script and what was said beside it', () => {
     },
     read(timed).job,
   )
-  assert.equal(late.leftOut, [
-    'the jobs that it waited for',
-    'its deadline',
-    'whether tasks run again',
-  ])
+  assert.equal(late.leftOut, ['dependencies', 'deadline', 'rerun setting'])
 })
 
 t('what it may cost, in the words of the page', () => {
@@ -149,8 +148,8 @@ t('what it may cost, in the words of the page', () => {
   assert.equal(
     [submitLabel(prices), submitLabel({ ...prices, tasks: 12 }, '1000000'), submitLabel(undefined)],
     [
-      "Submit 1 job, at most 6.42 cr by today's prices",
-      "Submit 1 job of 12 tasks, at most 1.00 cr by today's prices",
+      'Submit 1 job, at most 6.42 cr at current prices',
+      'Submit 1 job of 12 tasks, at most 1.00 cr at current prices',
       'Submit',
     ],
   )
@@ -166,7 +165,7 @@ t('what it may cost, in the words of the page', () => {
   const { job, ...rest } = read('#!/bin/sh\n#SBATCH -c 2 --mem=1G -t 2:00:00\n')
   assert.equal(
     draftSummary({ ...rest, job: job!, prices: { ...prices, tasks: 8 } }),
-    'Understood as a Slurm script: 8 tasks, each with 2 cores, 1 GiB for at most 2h.',
+    'Parsed as a Slurm script: 8 tasks, each with 2 cores, 1 GiB for at most 2h.',
   )
 })
 
@@ -178,8 +177,8 @@ t('files get the names that the script wants', () => {
     leftOut: [],
   }
   assert.equal(itemsOf(dropped), [
-    { name: 'set 1', isFolder: true, files: 2, bytes: 4 },
-    { name: 'd.csv', isFolder: false, files: 1, bytes: 2 },
+    { name: 'set 1', isDirectory: true, files: 2, bytes: 4 },
+    { name: 'd.csv', isDirectory: false, files: 1, bytes: 2 },
   ])
   const wanted = [{ path: './set 1/', name: 'data' }, { path: '/home/ada/d.csv' }, { path: 'more' }]
   const { files, directories, missing } = placed(dropped, wanted)

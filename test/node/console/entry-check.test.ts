@@ -63,9 +63,12 @@ const holds = (one: EntryProof, shown = note): boolean[] =>
 
 t('says what holds', () => {
   assert.equal(checkEntry(proof, note), [
-    { holds: true, text: 'The signature of a/gridnode/s1 holds.' },
-    { holds: true, text: 'It is in the tree under the signed head of 3 entries (2 hashes).' },
-    { holds: true, text: 'b has it as its entry 1, proven by its own signed head.' },
+    { isValid: true, text: 'The signature of a/gridnode/s1 is valid.' },
+    {
+      isValid: true,
+      text: 'The entry is included in the signed checkpoint of 3 entries (2 hashes).',
+    },
+    { isValid: true, text: 'b recorded it as entry 1, as proven by its own signed checkpoint.' },
   ])
   const { there: _, ...own } = proof
   assert.equal(holds(own), [true, true])

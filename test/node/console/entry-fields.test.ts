@@ -22,20 +22,17 @@ t('keys are listed one by one, and a list that is empty is left out', () => {
   const genesis = entry('genesis', { from: 'a', root: one, keys: { log: other }, closes: [] })
   assert.equal(fieldsOf(genesis), [
     ['root', one],
-    ['key for the ledger', other],
+    ['ledger key', other],
   ])
-  assert.equal(
-    entrySummary({ ...genesis, kind: 'another' }),
-    'root 1e831e83 · key for the ledger 9a4c9a4c',
-  )
+  assert.equal(entrySummary({ ...genesis, kind: 'another' }), 'root 1e831e83 · ledger key 9a4c9a4c')
 })
 
 t('prices are credits, and what is listed has words in place of braces', () => {
   assert.equal(
     entrySummary(entry('tariff', { task: '0', gib_hour: '20000', core_hour: '36000000' })),
-    '36.00 cr a core-hour, 0.02 cr a GiB-hour, 0.00 cr a task',
+    '36.00 cr per core-hour, 0.02 cr per GiB-hour, 0.00 cr per task',
   )
-  assert.equal(valueText('final', 1), 'yes, the last for this hold')
+  assert.equal(valueText('final', 1), 'yes, the last for this credit hold')
   assert.equal(
     valueText('heads', [
       { origin: 'b', size: 3 },

@@ -58,11 +58,11 @@ t('each site has a row with its link, its offer, its account and its payments', 
       { site: 'c', traded: 0n, coresFree: undefined, asks: undefined },
     ],
   )
-  assert.equal(rows.map(capacityText), ['1,104 free', 'no link'])
+  assert.equal(rows.map(capacityText), ['1,104 free', 'not connected'])
   assert.equal(rows.map(debtText), ['we owe 88.60', ''])
   assert.equal(rows.map(problemText), [
     '',
-    'Not heard for 2h1m. Does its node run, and is its port 7700 open?',
+    'Last seen 2h1m ago. Check that its daemon is running and its port 7700 is open.',
   ])
   assert.equal(rows[0]!.limit, { who: 'we', percent: 90, used: 90_600_000n, limit: 100_000_000n })
 })

@@ -35,8 +35,8 @@ t('words with a field are parameters, and the rest is part of a name', () => {
 
 t('a state that there is not is no question to the site', () => {
   assert.equal(parseFilter('state:broken x'), {
-    asked: { like: 'x' },
-    wrong: `state: expected ${states.join(', ')}`,
+    params: { like: 'x' },
+    error: `state: expected ${states.join(', ')}`,
   })
   assert.equal(parseFilter('state:a').params, { state: 'auctioning,active' })
 })

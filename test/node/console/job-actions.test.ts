@@ -86,14 +86,14 @@ t('says what a move of several jobs means before it is ordered', () => {
     ({ tasks: { running, queued, waiting }, sites: [site] }) as unknown as JobSummary
   assert.equal(
     movedText([job(1_000, 0, 0, 'a.example'), job(200, 1, 3, 'b.example')]),
-    '1,200 tasks run at a.example and b.example: they are ended and start again elsewhere. What ' +
-      'they used is charged. 1 task in queues there leaves them. 3 tasks that no site has yet ' +
-      'will go elsewhere, too.',
+    '1,200 running tasks at a.example and b.example will be terminated and restarted elsewhere. ' +
+      'Usage so far is charged. 1 queued task will be withdrawn. 3 pending tasks will also run ' +
+      'elsewhere.',
   )
   assert.equal(
     movedText([job(1, 0, 0, 'a.example')]),
-    '1 task runs at a.example: it is ended and ' +
-      'starts again elsewhere. What it used is charged.',
+    '1 running task at a.example will be terminated and ' +
+      'restarted elsewhere. Usage so far is charged.',
   )
 })
 
@@ -212,32 +212,32 @@ t('what a link says stays one word of the command that is copied', () => {
 t('says how much memory would have done, where that is clearly less', () => {
   assert.equal(
     memoryText(1_200 * 2 ** 20, 4_096),
-    'at most 1.2 GiB of 4 GiB of memory: 1.5 GiB would have done',
+    'peak memory 1.2 GiB of 4 GiB: 1.5 GiB would be enough',
   )
-  assert.equal(memoryText(1_200 * 2 ** 20, 1_536), 'at most 1.2 GiB of 1.5 GiB of memory')
+  assert.equal(memoryText(1_200 * 2 ** 20, 1_536), 'peak memory 1.2 GiB of 1.5 GiB')
 })
 
 t('what was killed for its memory is handed in again with as much as it takes', () => {
   const verdict = verdictOf({ ...unstartedTask, task: 13, how: 'memory' })
   assert.ok(verdict.kind === 'failed')
-  const { detail } = verdict
+  const { reason, detail } = verdict
   const row = (task: number, mib: number): TaskRow => ({
     task,
     state: 'failed',
     site: 'b',
     contract: '',
     exitCode: 137,
+    reason,
     detail,
     memoryBytesPeak: mib * 2 ** 20,
   })
   assert.ok(isOutOfMemory(row(13, 0)))
+  const legacy = 'killed for using more memory than it asked for'
+  assert.ok(isOutOfMemory({ state: 'failed', detail: legacy }))
   assert.ok(!isOutOfMemory({ state: 'failed', detail: 'exit code 3' }))
   assert.equal(
     [describeTask(row(13, 2_048), 2_048), describeTask(row(13, 0), 512)],
-    [
-      'killed for its memory: it took 2 GiB, and had asked for 2 GiB',
-      'killed for its memory: had asked for 512 MiB',
-    ],
+    ['out of memory: used 2 GiB, requested 2 GiB', 'out of memory: requested 512 MiB'],
   )
   const job = { job: '3f2a', memoryMib: 64, tasks: { total: 9 } } as unknown as JobDetail
   const rows = [row(3, 64), row(4, 230), row(7, 0)]
@@ -249,7 +249,7 @@ t('what was killed for its memory is handed in again with as much as it takes', 
     ],
   )
   const other: TaskRow = { task: 9, state: 'failed', site: 'b', contract: '', exitCode: 3 }
-  assert.equal(causesOf([other, ...rows]), '3 killed for their memory, 1 exit code 3')
+  assert.equal(causesOf([other, ...rows]), '3 out of memory, 1 exit code 3')
   const one = { ...job, memoryMib: 2_048, tasks: { ...job.tasks, total: 1 } }
   assert.equal(resubmitQuery(one, [row(0, 1_900)], true), {
     again: '3f2a',

@@ -102,7 +102,10 @@ t('an account is settled by whom owes, and a debt can be forgiven', () => {
   )
   const { fields } = accountActions(pair)[0]!
   assert.match(readFields(fields, { payer: 'us', amount: '1,5' }).wrong!, /such as 100 or 0.5/)
-  assert.match(readFields(fields, { payer: 'us', amount: '1', reference: ' ' }).wrong!, /its name/)
+  assert.match(
+    readFields(fields, { payer: 'us', amount: '1', reference: ' ' }).wrong!,
+    /unique payment reference/,
+  )
 })
 
 t('says what waits for this site, and how much of a limit is used', () => {
@@ -133,8 +136,8 @@ t('says what waits for this site, and how much of a limit is used', () => {
   assert.equal([claim, payment, theirs, silent].map(waitsForUs), [true, true, false, true])
   assert.equal([claim, payment, silent].map(pendingItemText), [
     'birch claims 0.40 cr',
-    'birch says: alder paid 0.50 cr (reference: bank 17)',
-    'birch has not answered a claim of 0.40 cr',
+    'birch reports that alder paid 0.50 cr (reference: bank 17)',
+    'birch has not responded to a claim of 0.40 cr',
   ])
   const said = (side: string, at: number, to: string): LedgerEntryRow => ({
     index: 1,

@@ -86,9 +86,9 @@ async function choose(firefox: Firefox, name: string): Promise<void> {
 /** Brings a script, and a file that goes along. */
 async function handIn(firefox: Firefox, script: string, file: string): Promise<void> {
   await choose(firefox, 'Submit')
-  await shown(firefox, 'Files that go along')
+  await shown(firefox, 'Input files')
   await firefox.chooseFiles([script])
-  await shown(firefox, 'It asks for 1 task')
+  await shown(firefox, 'The job requests 1 task')
   await firefox.chooseFiles([file])
   await shown(firefox, basename(file))
   await choose(firefox, 'Submit 1 job')
@@ -110,7 +110,7 @@ async function watch(firefox: Firefox, folder: string, name: string): Promise<vo
   await choose(firefox, 'results')
   const file = `gr\u00f6\u00dfe ${name}.txt`
   await shown(firefox, file)
-  await choose(firefox, `save ${file}`)
+  await choose(firefox, `download ${file}`)
   const saved = join(firefox.folder, file)
   await eventually(() => existsSync(saved) && readFileSync(saved, 'utf8') === 'a\0b', {
     what: `${file} is saved`,
@@ -178,7 +178,7 @@ t('nginx with two sites, and ssh: page, log-in, live log and results', async (ct
   await shown(firefox, 'You have no jobs here yet')
   await firefox.open(`${address}/grid/alder/`)
   await shown(firefox, 'by-nginx')
-  await tabTo(firefox, 'choose held')
+  await tabTo(firefox, 'select held')
   await firefox.press('Space')
   await choose(firefox, 'Cancel\u2026')
   await choose(firefox, 'Cancel 1 task')
@@ -187,7 +187,7 @@ t('nginx with two sites, and ssh: page, log-in, live log and results', async (ct
     { what: 'the order has arrived' },
   )
   await firefox.open(`${address}/grid/alder/#/verify`)
-  await shown(firefox, '18 of 18 known signatures')
+  await shown(firefox, '18 of 18 signature self-tests')
 
   const printed = await openByShell(alder!, folder, account)
   await forwardBy(ctx, printed, await openSshServer(ctx, account))

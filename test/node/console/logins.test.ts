@@ -44,7 +44,7 @@ function open(now = clock.now): { readonly logins: Logins; readonly keys: Map<st
     watchers.respond(event.request, { kind: 'done', detail: '' })
   }
   const people = {
-    whyUnproven: (key: string, user: string) =>
+    checkProven: (key: string, user: string) =>
       key === toHex(ada.publicKey) && user === 'ada' ? undefined : refused('unproven', 'unknown'),
     bind: async () => ok({ detail: '' }),
   }
@@ -103,7 +103,7 @@ t('by a link once, then by the key of the browser [NAME-6]', async () => {
   const key = toHex(browser.publicKey)
   assert.equal(logins.viewerOf(first.value.session), { ...viewer, key, browser: 'Firefox' })
   const twice = await logins.open(session())
-  assert.match(twice.ok ? '' : twice.refusal.detail, /this link was used at .* by Firefox/)
+  assert.match(twice.ok ? '' : twice.refusal.detail, /this link was already used at .* by Firefox/)
   const again = session({ code: '' })
   assert.equal(reasonOf(await logins.open(again)), 'ok')
   assert.equal(reasonOf(await logins.open(again)), 'no_login', 'a signature is good once')
@@ -152,7 +152,7 @@ t('an administrator stays logged in by what a person does, not by what the page 
   assert.ok(logins.viewerOf(used, 20 * 60), 'something was done at 30')
   for (minutes = 60; minutes <= 90; minutes += 10) assert.ok(logins.viewerOf(await again()))
   minutes = 91
-  assert.match(await again(), /logged out after an hour without use/)
+  assert.match(await again(), /session ended after an hour of inactivity/)
   assert.equal(logins.viewerOf(used, 0), undefined, 'an open session ends, too')
 })
 

@@ -24,7 +24,7 @@ export async function sendMail(ctx: Context, site: Site): Promise<string> {
 
 export async function mailsOfAllJobs(ctx: Context, page: Page, site: Site, as: As): Promise<void> {
   await page.click('a[href="#/me"]')
-  await page.waitForSelector('text=This site sends no mail')
+  await page.waitForSelector('text=Mail is disabled at this site')
   const box = await sendMail(ctx, site)
   await page.reload()
   await page.check('text="ends"')
@@ -33,7 +33,7 @@ export async function mailsOfAllJobs(ctx: Context, page: Page, site: Site, as: A
   await page.waitForSelector('text=this site sends mail only to addresses in uni.example')
   await page.fill('[name=to]', 'lab@uni.example')
   await page.keyboard.press('Enter')
-  await page.waitForSelector('text=Saved, for the jobs')
+  await page.waitForSelector('text=Saved. This applies to jobs')
   await page.reload()
   assert.equal(
     [await page.isChecked('text="ends"'), await page.inputValue('[name=to]')],

@@ -37,7 +37,7 @@ export async function showsManyMembers(page: Page, site: Site, other: Site): Pro
   for (const [name, first] of [
     ['site', other.name],
     ['site \u2193', `n${more}.example`],
-    ['the next ones', `n${more - 36}.example`],
+    ['next', `n${more - 36}.example`],
   ] as const) {
     await tabTo(page, name)
     await page.keyboard.press('Enter')
@@ -47,7 +47,7 @@ export async function showsManyMembers(page: Page, site: Site, other: Site): Pro
   await page.reload()
   await firstIs(`n${more - 36}.example`)
   const saving = page.waitForEvent('download')
-  await page.click('text=save as CSV')
+  await page.click('text=download CSV')
   const [head, first, ...rest] = readFileSync(await (await saving).path(), 'utf8').split('\r\n')
   assert.equal(
     [head, first!.split(',')[0], rest.length],

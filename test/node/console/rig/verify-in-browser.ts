@@ -30,7 +30,7 @@ export async function saysWhatTheCommandSays(page: Page, folder: string): Promis
   await page.setInputFiles('input[type=file]', join(folder, 'ledgers'))
   await page.waitForSelector('.verdict.failed')
   const saving = page.waitForEvent('download')
-  await page.click('text=Save the report')
+  await page.click('text=Download report')
   const report = await verifyLogs(
     names.map((name) => ({ ...directoryFiles(join(folder, name)), name })),
     { threads: 0 },
