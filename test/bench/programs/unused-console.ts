@@ -19,7 +19,7 @@ const logger = createLogger({
   readable: true,
   linesPerSecondMax: 10,
 })
-const node = { logins: {}, metrics: { addDoor: () => undefined } } as unknown as Services
+const node = { logins: {}, metrics: { addListener: () => undefined } } as unknown as Services
 const other = await startServer({
   socketPath: join(directory, 'node.sock'),
   socketMode: 0o600,

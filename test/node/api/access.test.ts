@@ -174,7 +174,7 @@ function daemonWith(others: Others): Services {
     self: { site },
     tables,
     logins: { others, viewerOf },
-    metrics: { addDoor: () => {} },
+    metrics: { addListener: () => {} },
     requests: { isOperator: (key: string) => key === keyOf('olga') },
   } as unknown as Services
 }

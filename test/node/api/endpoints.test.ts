@@ -76,8 +76,8 @@ t('read parameters, with defaults for those that are absent', () => {
   )
   assert.equal(
     read('GET /v1/view/jobs?-state=broken'),
-    'malformed: expected ?-state= as waiting, ' +
-      'held, auctioning, active, done, failed, cancelled, expired, or several with commas',
+    'malformed: expected ?-state= as one or more of waiting, ' +
+      'held, auctioning, active, done, failed, cancelled, expired, comma-separated',
   )
   assert.equal(read('GET /v1/ledger/notes?from=7&limit=9'), { from: 7, limit: 9 })
   assert.equal(read('GET /v1/ledger/digest?day=20000'), { day: 20_000 })
@@ -103,18 +103,23 @@ t('read bodies', () => {
 
 t('say what was expected of what they cannot read', () => {
   for (const [route, place, body, detail] of [
-    ['GET /v1/jobs/:id', 'xyz1', '', 'expected a job\'s id, 4 to 12 of 0-9 and a-f, got "xyz1"'],
-    ['PUT /v1/chunks/:hash', 'AB', '', 'expected a hash, 64 of 0-9 and a-f, got "AB"'],
-    ['GET /v1/sites/:site/pair', 'A B', '', 'expected the name of a site, got "A B"'],
-    ['GET /v1/jobs?limit=0', '', '', 'expected limit to be a whole number from 1 to 1000, got "0"'],
+    ['GET /v1/jobs/:id', 'xyz1', '', 'expected a job id of 4 to 12 hexadecimal digits, got "xyz1"'],
+    ['PUT /v1/chunks/:hash', 'AB', '', 'expected a hash of 64 hexadecimal digits, got "AB"'],
+    ['GET /v1/sites/:site/pair', 'A B', '', 'expected a site name, got "A B"'],
+    ['GET /v1/jobs?limit=0', '', '', 'expected limit to be an integer from 1 to 1000, got "0"'],
     ['GET /v1/jobs/:id/log?follow=yes', 'abcd', '', 'expected follow to be 0 or 1, got "yes"'],
-    ['GET /v1/ledger/notes?from=-1', '', '', 'expected from to be a whole number from 0 to '],
-    ['GET /v1/jobs/:id/results/file', 'abcd', '', 'expected ?path= with the path of a result'],
+    ['GET /v1/ledger/notes?from=-1', '', '', 'expected from to be an integer from 0 to '],
+    [
+      'GET /v1/jobs/:id/results/file',
+      'abcd',
+      '',
+      'expected ?path= with a path from the list of results',
+    ],
     ['GET /v1/jobs/:id/tree/file?path=', 'abcd', '', 'expected ?path= with the path of a file'],
-    ['GET /v1/jobs/:id/tree?task=x', 'abcd', '', 'expected task to be a whole number'],
+    ['GET /v1/jobs/:id/tree?task=x', 'abcd', '', 'expected task to be an integer'],
     ['GET /v1/jobs/:id?tasks=x', 'abcd', '', 'expected ?tasks= as ranges such as 3-5,9'],
-    ['GET /v1/batch?jobs=abcd', '', '', 'expected ?jobs= with at most 1000 whole ids'],
-    ['GET /v1/ledger/digest?day=07', '', '', 'expected ?day= with days since 1970'],
+    ['GET /v1/batch?jobs=abcd', '', '', 'expected ?jobs= with at most 1000 complete job ids'],
+    ['GET /v1/ledger/digest?day=07', '', '', 'expected ?day= with the number of days since 1970'],
     ['GET /v1/ledger/receipt?entry=x', '', '', "expected ?entry= with a statement's sid"],
     ['POST /v1/jobs', '', '{"job":"a note"}', 'alter'],
     ['POST /v1/credit', '', '{"site":', 'expected JSON: '],

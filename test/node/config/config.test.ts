@@ -121,12 +121,12 @@ t('every key says what it means, which values it takes and what counts without i
   assert.equal(told('scheduler', 'cores'), ['1 to 65536', 'default all', 'embedded', false])
   assert.equal(told('scheduler', 'memory_enforced')?.slice(1), [
     'default false',
-    'all but embedded',
+    'all except embedded',
     false,
   ])
   assert.equal(told('scheduler', 'speed')?.slice(2), ['', true])
   assert.equal(told('queue.NAME', 'walltime'), ['1s to 366d', 'default no limit', '', true])
-  assert.equal(told('network', 'listen')?.[1], 'has to be there')
+  assert.equal(told('network', 'listen')?.[1], 'required')
 })
 
 t('reads every unit', () => {
@@ -236,24 +236,24 @@ x = 1
 `)
   assert.equal(
     message,
-    `the config has 13 problems:
+    `the config has 13 errors:
   gridnode.toml:3: site.name: expected a name of lower-case letters, digits, - and ., such as \
 "site-a.example", got "Site A"
-  gridnode.toml:5: network.listen: missing; expected listen = ["/ip4/0.0.0.0/tcp/7700"], where \
-other sites can reach this one
+  gridnode.toml:5: network.listen: missing; expected listen = ["/ip4/0.0.0.0/tcp/7700"], the \
+addresses on which other sites connect
   gridnode.toml:6: network.listn: unknown key; did you mean listen?
-  gridnode.toml:10: scheduler.partition: only for kind = "slurm", and this is "embedded"
-  gridnode.toml:11: scheduler.cores: expected a whole number from 1 to 65536, got "four"
-  gridnode.toml:12: scheduler.memory: expected a size with its unit such as "4GiB", from 1 MiB to \
+  gridnode.toml:10: scheduler.partition: valid only for kind = "slurm", but kind is "embedded"
+  gridnode.toml:11: scheduler.cores: expected an integer from 1 to 65536, got "four"
+  gridnode.toml:12: scheduler.memory: expected a size with a unit, such as "4GiB", from 1 MiB to \
 1024 TiB, got 4096
-  gridnode.toml:15: market.window: expected a time with its unit such as "500ms" or "2s", from \
+  gridnode.toml:15: market.window: expected a duration with a unit, such as "500ms" or "2s", from \
 50ms to 10m, got 10
-  gridnode.toml:16: market.lease: expected a time with its unit such as "10m" or "1h30m", from 10s \
+  gridnode.toml:16: market.lease: expected a duration with a unit, such as "10m" or "1h30m", from 10s \
 to 30d, got "10 parsecs"
   gridnode.toml:17: market.core_hour: unknown key; it belongs in [tariff]
   gridnode.toml:20: credit.default_limit: expected an amount such as "12.5 cr", at most \
 9223372036854.775807 cr, got 100
-  gridnode.toml:21: credit.limits.Not A Site: expected the name of a site as the key
+  gridnode.toml:21: credit.limits.Not A Site: expected a site name as the key
   gridnode.toml:21: credit.limits.site-b.example: expected an amount such as "12.5 cr", at most \
 9223372036854.775807 cr, got "lots"
   gridnode.toml:23: marketing: unknown section; did you mean market?`,
@@ -263,18 +263,21 @@ to 30d, got "10 parsecs"
 t('a file that is empty, no TOML, or not there', (ctx) => {
   assert.equal(
     faults(''),
-    `the config has 2 problems:
-  gridnode.toml:1: site.name: missing; expected name = "site-a.example", the name that the \
-federation knows this site by
-  gridnode.toml:1: network.listen: missing; expected listen = ["/ip4/0.0.0.0/tcp/7700"], where \
-other sites can reach this one`,
+    `the config has 2 errors:
+  gridnode.toml:1: site.name: missing; expected name = "site-a.example", the name of this \
+site in the federation
+  gridnode.toml:1: network.listen: missing; expected listen = ["/ip4/0.0.0.0/tcp/7700"], the \
+addresses on which other sites connect`,
   )
   assert.match(
     faults('[site]\nname = site-a\n'),
-    /^the config has a problem:\n {2}gridnode.toml:2: expected TOML, but at column 8: /,
+    /^the config has 1 error:\n {2}gridnode.toml:2: invalid TOML at column 8: /,
   )
   assert.match(faults('site = 5'), /:1: site: expected a section, got 5/)
-  assert.throws(() => readConfig(join(ctx.tmp(), 'gridnode.toml')), /make one with 'gridnode init'/)
+  assert.throws(
+    () => readConfig(join(ctx.tmp(), 'gridnode.toml')),
+    /create one with 'gridnode init'/,
+  )
   const latin = join(ctx.tmp(), 'gridnode.toml')
   writeFileSync(latin, Buffer.from([0x23, 0xe9, 0x0a]))
   assert.throws(() => readConfig(latin), /:1: expected UTF-8 text/)
@@ -298,7 +301,7 @@ name = 'bad name'
     ':1: title: unknown key',
     ':6: network.listen: ',
     ':11: site.name: ',
-    ':13: market.shortlist: expected a whole number from 1 to 16, got 0',
+    ':13: market.shortlist: expected an integer from 1 to 16, got 0',
     ':15: credit.limits.a b: ',
   ]) {
     assert.match(message, place)
@@ -342,7 +345,7 @@ t('the console is brought to others only where nobody reads along', () => {
   assert.equal(read(`${of('socket_mode = "0600"')}${shared}`).console.socketMode, 0o600)
   const [mine, all] = ['listen = "127.0.0.1:7790"', 'listen = "0.0.0.0:7790"']
   assert.equal(read(of(mine)).console.listen, { host: '127.0.0.1', port: 7_790 })
-  assert.match(faults(of(all)), ':6: console.listen: expected an address of this machine alone')
+  assert.match(faults(of(all)), ':6: console.listen: expected a loopback address')
   assert.equal(read(of(all, 'url = "https://grid.example/"')).console.url, 'https://grid.example/')
   const frames = 'frames = ["https://portal.example:8443"]'
   assert.equal(read(of(frames)).console.frames, ['https://portal.example:8443'])
@@ -350,19 +353,22 @@ t('the console is brought to others only where nobody reads along', () => {
     ['socket_mode = "0666"', '"0600" (owner only)'],
     ['stay = "1m"', 'from 10m to 366d'],
     ['others = "some"', '"summary" or "none" or "all"'],
-    ['frames = ["https://portal.example/x"]', 'expected an address without a path'],
-    ['frames = ["http://portal.example"]', 'expected an address without a path'],
-    ['frames = ["https://*"]', 'expected an address without a path'],
-    ['url = "http://grid.example/"', 'expected an address such as "https://'],
+    ['frames = ["https://portal.example/x"]', 'expected an origin without a path'],
+    ['frames = ["http://portal.example"]', 'expected an origin without a path'],
+    ['frames = ["https://*"]', 'expected an origin without a path'],
+    ['url = "http://grid.example/"', 'expected a URL such as "https://'],
   ] as const)
     assert.match(faults(of(line)), expected)
   assert.match(faults(`${smallest}[limits]\nconsole_connections = 3\n`), 'from 4 to 10000')
 })
 
 t('refuses values that contradict each other', () => {
-  assert.match(faults(`${smallest}[market]\nwindow = "30s"\n`), 'market.bid_validity: expected')
+  assert.match(
+    faults(`${smallest}[market]\nwindow = "30s"\n`),
+    'market.bid_validity: must be longer',
+  )
   const own = `${smallest}[credit.limits]\n"site-a.example" = "1 cr"\n`
-  assert.match(faults(own), 'owes itself nothing')
+  assert.match(faults(own), 'has no credit limit with itself')
   assert.match(faults(`${smallest}[attributes]\ncores_free = 7\n`), ':6: attributes.cores_free: ')
   assert.match(faults(`${smallest}[attributes]\nx = -1\n`), ':6: attributes.x: ')
   assert.match(faults(`${smallest}[api]\nsocket_mode = "0666"\n`), '"0600" (owner only)')
@@ -376,9 +382,15 @@ t('what a project gets stands at one site; of a slice there is always an end', (
     'climate',
   )!
   assert.equal([each, allowance?.beyond, allowance?.over], [2_000_000n, 'slow', 900_000n])
-  assert.match(faults(climate(`${people}beyond = "warn"`)), 'needs people of this site alone')
+  assert.match(
+    faults(climate(`${people}beyond = "warn"`)),
+    'is not allowed for a project with users of other sites',
+  )
   for (const key of ['gets = "9 cr a year"', 'each = "2 cr"', 'over = "2 cr"', 'beyond = "slow"']) {
-    assert.match(faults(climate(`of = "a.example"\n${key}`)), 'its authority has it')
+    assert.match(
+      faults(climate(`of = "a.example"\n${key}`)),
+      "only the project's authority can set this key",
+    )
   }
   assert.equal(read(`${smallest}[people]\nown_work = 0.5`).people?.ownWorkPermille, 500)
 })
@@ -390,7 +402,7 @@ t('lines of the manual can stand below the file that init writes', () => {
   const { people } = read(`${written}\n${more}`)
   assert.equal([people!.everybody!.gets, people!.projects.size], [9_000_000n, 1])
   const twice = faults(`${smallest}${more}\n\n[people]\nbeyond = "slow"\n`)
-  assert.match(twice, ':11: this section is in line 5 already; put its keys together')
+  assert.match(twice, ':11: this section is already defined on line 5; merge the two')
 })
 
 t('init can set any key', () => {

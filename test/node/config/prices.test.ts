@@ -94,7 +94,7 @@ t('each fault names its key, what was expected and what came', () => {
     'price.night.hours: expected days and hours such as ' +
       '"mon-fri 18:00-08:00", "sat-sun" or "12:00-13:00", got "nights"',
   )
-  assert.equal(of('homes = ["A"]'), 'price.night.homes: expected the name of a site, got "A"')
+  assert.equal(of('homes = ["A"]'), 'price.night.homes: expected a site name, got "A"')
   assert.equal(
     of('core_hour = 3'),
     'price.night.core_hour: expected an amount such as "12.5 cr", at most ' +
@@ -112,7 +112,7 @@ t('each fault names its key, what was expected and what came', () => {
   assert.equal(fault('[price]\nnight = 3\n'), 'price.night: expected a section [price.NAME], got 3')
   assert.equal(
     fault('[price.default]\n'),
-    'price.default: this name is that of [tariff]; choose another',
+    'price.default: this name is reserved for [tariff]; choose another',
   )
   assert.match(fault('[price.Night]\n'), /^price\.Night: expected a name of a-z, 0-9 and - that/)
   assert.equal(of('queue = "big"'), 'price.night.queue: the embedded executor has no queues')
@@ -120,12 +120,12 @@ t('each fault names its key, what was expected and what came', () => {
   assert.equal(slurm.prices.rows[0]?.queue, 'big')
   const rows = (count: number, line: string): string =>
     Array.from({ length: count }, (_, at) => `[price.row-${at}]\n${line}\n`).join('')
-  assert.equal(fault(rows(17, '')), 'price: 17 rows, at most 16')
+  assert.equal(fault(rows(17, '')), 'price: 17 prices are defined, but the limit is 16')
   const homes = Array.from({ length: 16 }, (_, at) => `"site-${at}.example"`).join()
   assert.equal(
     fault(rows(16, `homes = [${homes}]`)),
     'price: the list takes 6.2 KiB in offers, ' +
-      'at most 4 KiB; give rows shorter names or fewer homes',
+      'but the limit is 4 KiB; use shorter names or fewer homes',
   )
 })
 
@@ -161,8 +161,11 @@ t('utc_offset overrides the zone, and wrong zones are refused', () => {
     time_zone: 'Asia/Kathmandu',
     rows: [],
   })
-  assert.match(fault('', 'Europe/Berln'), /expected the name of a time zone/)
-  assert.match(fault('[queues]\nutc_offset = "Europe/Berlin"\n'), /names belong in site/)
+  assert.match(fault('', 'Europe/Berln'), /expected a time zone name/)
+  assert.match(
+    fault('[queues]\nutc_offset = "Europe/Berlin"\n'),
+    /use site\.time_zone for a zone name/,
+  )
   assert.equal(
     fault('[price.night]\nwhole_walltime = true\n'),
     'price.night.whole_walltime: this key requires hours in the same section',

@@ -149,9 +149,9 @@ t('refuses with a stable word and says what was expected', async (ctx) => {
   }
   assert.equal(
     await said('GET', '/v1/job/abcd'),
-    '404 not_found: there is no path /v1/job/abcd; did you mean /v1/jobs/:id?',
+    '404 not_found: unknown path /v1/job/abcd; did you mean /v1/jobs/:id?',
   )
-  assert.match(await said('GET', '/'), '404 not_found: there is no path /; see /v1/info')
+  assert.match(await said('GET', '/'), '404 not_found: unknown path /; see /v1/info')
   assert.equal(
     await said('DELETE', '/v1/jobs'),
     '405 method_not_allowed: expected POST or GET for /v1/jobs, got DELETE',
@@ -210,7 +210,7 @@ t('hides what failed inside and tells the log', async (ctx) => {
   const { ask, log } = await run(ctx)
   const got = await ask('POST', '/v1/jobs', 'broken')
   assert.equal(got.status, 500)
-  assert.match(got.error, 'internal: something failed inside the node')
+  assert.match(got.error, 'internal: internal error')
   assert.notMatch(got.text, 'secret')
   assert.match(log.join(''), 'secret details of a bug')
   const impatient = await run(ctx, { responseMs: 200 })
@@ -299,7 +299,7 @@ t('gives a slow request its time and no more', async (ctx) => {
   const slow = begin('PUT', `/v1/chunks/${'ab'.repeat(32)}`, { 'content-length': 100 })
   slow.write('half')
   const got = await answerTo(slow)
-  assert.equal(got.error, 'too_slow: the request took too long to arrive')
+  assert.equal(got.error, 'too_slow: timed out reading the request')
   const raw = connect(path)
   raw.on('error', () => {})
   raw.write('GET /v1/info HTTP/1.1\r\nhost: x\r\nx-slow: ')
@@ -365,7 +365,10 @@ t('makes the socket over what a crash left, and not over a live one', async (ctx
   await assert.rejects(startServer({ ...again, socketPath: deep }), /expected at most 103 bytes/)
   writeFileSync(join(ctx.tmp(), 'file'), '')
   const nowhere = join(ctx.tmp(), 'no', 'node.sock')
-  await assert.rejects(startServer({ ...again, socketPath: nowhere }), /cannot serve on .*no\/node/)
+  await assert.rejects(
+    startServer({ ...again, socketPath: nowhere }),
+    /cannot listen on .*no\/node/,
+  )
 })
 
 t('stops: streams are cut, requests are answered, kept connections end', async (ctx) => {

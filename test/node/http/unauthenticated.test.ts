@@ -63,5 +63,5 @@ t('the oldest makes room for a new one, and nobody who is logged in', async (ctx
     logger,
     gate,
   })
-  await assert.rejects(taken, /cannot serve on 127.0.0.1 port \d+: .*in use/)
+  await assert.rejects(taken, /cannot listen on 127.0.0.1 port \d+: .*in use/)
 })

@@ -108,7 +108,7 @@ t('a receipt under an older head of this log, and under none of another', async 
   const [other] = federation('other.example') as [TestSite]
   const { note: foreign } = await (await open(other, ctx.tmp())).checkpoint()
   await assert.rejects(live.receipt(0, foreign), /a head that home\.example\/gridnode.* signed/)
-  await assert.rejects(live.receipt(0, note.replace('\n5\n', '\n6\n')), /a head that/)
+  await assert.rejects(live.receipt(0, note.replace('\n5\n', '\n6\n')), /a checkpoint signed by/)
 })
 
 t('the mark is raised before a head is handed out, and never falls', async (ctx) => {

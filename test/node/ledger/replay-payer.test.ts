@@ -87,7 +87,7 @@ t('a home that was put back and went on otherwise is replayed from the start', a
   // What was cosigned is not what it gives.
   const wrong = await payers.upTo(home.name, { ...headOf(restored), root: '00'.repeat(32) }, never)
   assert.equal(wrong.holds, false)
-  assert.match(wrong.detail, /not the one that was cosigned/)
+  assert.match(wrong.detail, /does not match the cosigned checkpoint/)
 })
 
 t('a log that breaks a rule is refused from then on', async () => {
@@ -100,7 +100,7 @@ t('a log that breaks a rule is refused from then on', async () => {
   const entries = home.tables.get('ledgerEntries') as Map<string, unknown>
   const last = entries.get(entryKey(size))
   entries.set(entryKey(size), entries.get(entryKey(size - 1)))
-  assert.match((await payers.upTo(home.name, head, never)).detail, /in the log already/)
+  assert.match((await payers.upTo(home.name, head, never)).detail, /already in the log/)
   entries.set(entryKey(size), last)
   assert.equal((await payers.upTo(home.name, head, never)).holds, false)
 })

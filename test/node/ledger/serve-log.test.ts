@@ -227,7 +227,7 @@ t('a failure inside is told without what it is, and written to the log', async (
   const got = await ask('/checkpoint')
   assert.equal(got.status, 500)
   assert.ok(!got.body.toString().includes('secret'))
-  assert.match(log.join('\n'), /could not be served.*EIO/)
+  assert.match(log.join('\n'), /cannot serve a ledger file.*EIO/)
 })
 
 t('work at once is bounded, and a client that has gone is still counted', async (ctx) => {
@@ -314,6 +314,6 @@ t('an address that cannot be had is said so', async (ctx) => {
   const listen = { host: '127.0.0.1', port: server.port }
   await assert.rejects(
     startLogServer({ listen, log, logger }),
-    /cannot serve the ledger on 127\.0\.0\.1 port .* choose another address for ledger\.listen/,
+    /cannot serve the ledger on 127\.0\.0\.1 port .* set ledger\.listen to another address/,
   )
 })

@@ -225,7 +225,10 @@ t('one other clock that is off is the fault of that site, most of them are ours'
   const [one, most] = [scene(), scene()]
   lateOffers(one, -90_000, 1)
   lateOffers(most, -90_000)
-  assert.match(healthOf(factsOf(one)).findings[0]!.text, /^this clock is 1m30s behind that of s/)
+  assert.match(
+    healthOf(factsOf(one)).findings[0]!.text,
+    /^this machine's clock is 1m30s behind that of s/,
+  )
   assert.match(healthOf(factsOf(most)).findings[0]!.text, 'of this machine is 1m30s behind most')
 })
 

@@ -93,7 +93,7 @@ t('a peer without an address that works is down, with a reason for each', async 
     () => undefined,
     (reason: Error) => reason,
   )
-  assert.equal([codeOf(error), error?.message], ['down', 'not reached: 1 refuses; 2 refuses'])
+  assert.equal([codeOf(error), error?.message], ['down', 'cannot connect: 1 refuses; 2 refuses'])
 })
 
 t('time runs from the first socket on, not while a dial waits for its place', async () => {

@@ -116,7 +116,10 @@ t('a site that runs twice is named, a restarted one is not', async (ctx) => {
     await eventually(() => one.network.isUp(a.name))
   }
   await eventually(() => warnings.length > 0)
-  assert.match(warnings[0]!, /^b\.example: two processes are linked in turn with the key of one/)
+  assert.match(
+    warnings[0]!,
+    /^b\.example: two processes are connecting alternately with the key of one/,
+  )
 })
 
 t('a new incarnation replaces a link that the other side still believes in', async (ctx) => {
@@ -298,5 +301,5 @@ t('a hello that is none is refused and counted', async (ctx) => {
 t('an address that is taken is an error that says so', async (ctx) => {
   const a = await startSite(ctx, 'a.example')
   const { addresses } = a.member()
-  await assert.rejects(startSite(ctx, 'b.example', { listen: addresses }), /could not listen on/)
+  await assert.rejects(startSite(ctx, 'b.example', { listen: addresses }), /cannot listen on/)
 })

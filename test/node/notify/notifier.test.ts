@@ -139,7 +139,7 @@ t('a failure is told with the last lines of its task', async (ctx) => {
   await eventually(() => got('mail').length === 1 && got('run').length === 1)
   const { lines } = JSON.parse(got('run')[0]!) as { lines: string }
   assert.equal(lines, 'no space left\non the device')
-  assert.match(got('mail')[0]!, 'Its last lines:\n  no space left\n  on the device\n')
+  assert.match(got('mail')[0]!, 'Last lines of output:\n  no space left\n  on the device\n')
   assert.match(got('mail')[0]!, '\nSubmitted by ada.\n')
   const many = Array.from({ length: 30 }, (_, at) => `line ${at}`).join('\n')
   assert.equal(endOf(`${many}\n\n`).split('\n').length, 20)
@@ -180,7 +180,7 @@ t('a message is tried until both programs have taken it, and each gets it once',
   assert.match(head, /^-i Ada\.L@uni\.example\nFrom: gridnode@uni\.example\n/)
   assert.match(head, /\nTo: Ada\.L@uni\.example\nSubject: =\?UTF-8\?B\?/)
   assert.ok(!/^Bcc/m.test(head), 'no line of a name is in the header')
-  assert.match(body.join('\n\n'), /It has ended: done\. 3 of 3 tasks are done/)
+  assert.match(body.join('\n\n'), /The job has ended: done\. 3 of 3 tasks are done/)
 })
 
 t('of an allowance people read what is spent of it, and the job keeps its own numbers', () => {
@@ -209,8 +209,11 @@ t('of an allowance people read what is spent of it, and the job keeps its own nu
   )
   assert.ok(noticeId(told) !== noticeId({ ...told, allowance: undefined } as never))
   const mail = mailText(site, { from: 'grid@uni.example', to: ['ada@uni.example'] }, [told])
-  assert.match(mail, 'Subject: [a.example] the allowance of physics is nearly spent\n')
-  assert.match(mail, '\n90.00 cr of the 100.00 cr that physics pays with until the end of 2026-12')
+  assert.match(mail, 'Subject: [a.example] the allowance of physics is nearly exhausted\n')
+  assert.match(
+    mail,
+    '\nphysics has spent 90.00 cr of an allowance of 100.00 cr for the period ending 2026-12',
+  )
 })
 
 t('no line of a mail exceeds 998 bytes, and no character is lost', () => {
@@ -236,7 +239,7 @@ t('an owner of many jobs gets one message with the rest', async (ctx) => {
   // On a busy machine no more than two may be sent in so short an hour.
   while (mails.length === many.length && hourMs < 200_000) mails = await sent((hourMs *= 5))
   assert.ok(mails.length < many.length, 'fewer messages than jobs')
-  assert.match(mails.join(''), /^Subject: \[a\.example\] [0-9]+ messages about jobs$/m)
+  assert.match(mails.join(''), /^Subject: \[a\.example\] [0-9]+ job notifications$/m)
   const jobs = mails.join('').match(/^Job \w+/gm) ?? []
   assert.equal(jobs.toSorted(), many.map((one) => `Job ${'job' in one && one.job}`).toSorted())
 })

@@ -91,22 +91,22 @@ t('init touches nothing that is there, and leaves nothing when it fails', async 
   const before = readFileSync(join(directory, 'gridnode.toml'), 'utf8')
   await assert.rejects(
     init({ directory, site: 'site-b', listen }),
-    /is the data directory of a site already .* nothing was changed. Choose another --dir/,
+    /is already the data directory of a site .* nothing was changed. Choose another --dir/,
   )
   assert.equal(readFileSync(join(directory, 'gridnode.toml'), 'utf8'), before)
   const used = join(parent, 'used')
   mkdirSync(used)
   writeFileSync(join(used, 'thesis.tex'), '')
   const busy = { directory: used, site: 'site-b', listen }
-  await assert.rejects(init(busy), /not empty \(it has thesis/)
+  await assert.rejects(init(busy), /not empty \(it contains thesis/)
   await assert.rejects(
     init({ directory: join(used, 'thesis.tex'), site: 'site-b', listen }),
     /expected a new directory, but .* is a file/,
   )
   const fresh = join(parent, 'fresh')
   for (const [options, pattern] of [
-    [{ site: 'Site B' }, /expected a site's name .* got "Site B"/],
-    [{ site: 'b', found: 'Big Grid' }, /expected a federation's name .* got "Big Grid"/],
+    [{ site: 'Site B' }, /expected a site name .* got "Site B"/],
+    [{ site: 'b', found: 'Big Grid' }, /expected a federation name .* got "Big Grid"/],
     [{ site: 'b', listen: ['nowhere'] }, /network.listen: expected a list of at most 16 addresses/],
     [{ site: 'b', set: { 'market.lease': '10' } }, /market.lease: expected a time/],
     [{ site: 'b', cores: 0 }, /scheduler.cores: expected a whole number/],
@@ -130,12 +130,12 @@ t('init says whether the scheduler answers', async (ctx) => {
     assert.match(made.notes.at(-1) ?? '', /no job accounts.*takes no guest jobs/)
     return made.notes.slice(0, -1).join('\n')
   }
-  assert.match(await slurm(), /Slurm does not answer yet \(cannot start .*sinfo/)
+  assert.match(await slurm(), /Slurm is not responding yet \(cannot start .*sinfo/)
   writeFileSync(sinfo, '#!/bin/sh\necho "batch* 4 nodes, $SLURM_CONF"\n')
   chmodSync(sinfo, 0o755)
-  assert.equal(await slurm(), 'Slurm answers: batch* 4 nodes, /some/slurm.conf.')
+  assert.equal(await slurm(), 'Slurm is responding: batch* 4 nodes, /some/slurm.conf.')
   writeFileSync(sinfo, '#!/bin/sh\necho "slurm_load_partitions: Unable to contact" >&2\nexit 1\n')
-  assert.match(await slurm(), 'does not answer yet (slurm_load_partitions: Unable to contact)')
+  assert.match(await slurm(), 'is not responding yet (slurm_load_partitions: Unable to contact)')
 })
 
 t('join makes a member, with the ledger that its sponsor has', async (ctx) => {
@@ -169,8 +169,8 @@ t('join can be repeated when the answer was lost, with the same token', async (c
   const directory = await newSite(ctx, 'site-b.example')
   const token = sponsor.invite()
   sponsor.meddle = () => '{}'
-  await assert.rejects(join_(directory, token), /gave an answer that cannot be read/)
-  await assert.rejects(join_(directory, token), /gave an answer that cannot be read/)
+  await assert.rejects(join_(directory, token), /cannot parse the response from/)
+  await assert.rejects(join_(directory, token), /cannot parse the response from/)
   sponsor.meddle = undefined
   assert.equal((await join_(directory, token)).members.length, 2)
   assert.equal(new Set(sponsor.requests).size, 1, 'the same request each time')
@@ -179,16 +179,16 @@ t('join can be repeated when the answer was lost, with the same token', async (c
 t('join says what is wrong with a token, before it asks anybody', async (ctx) => {
   const sponsor = await startSponsor(ctx, 'site-a.example')
   const directory = await newSite(ctx, 'site-b.example')
-  await assert.rejects(join_(directory, 'hello'), /not a token to join with: expected a text that/)
-  await assert.rejects(join_(directory, sponsor.invite().slice(0, -7)), /cut short or changed/)
+  await assert.rejects(join_(directory, 'hello'), /invalid join token: expected a text that/)
+  await assert.rejects(join_(directory, sponsor.invite().slice(0, -7)), /truncated or modified/)
   await assert.rejects(
     join_(directory, sponsor.invite({ expires: 1_000 })),
     /expired at 1970-01-01T00:00:01.000Z; ask site-a.example for a new one/,
   )
   const nowhere = sponsor.invite({ addresses: [] })
-  await assert.rejects(join_(directory, nowhere), /names no address of site-a/)
+  await assert.rejects(join_(directory, nowhere), /contains no address for site-a/)
   const none = join(ctx.tmp(), 'none')
-  await assert.rejects(join_(none, sponsor.invite()), /make one with 'gridnode init'/)
+  await assert.rejects(join_(none, sponsor.invite()), /create one with 'gridnode init'/)
   const same = await newSite(ctx, 'site-a.example')
   await assert.rejects(join_(same, sponsor.invite()), /made by site-a.example itself/)
   assert.equal(sponsor.requests, [])
@@ -201,10 +201,13 @@ t('join passes on why the sponsor refuses, and changes nothing', async (ctx) => 
   // As a mail may bring it.
   await join_(first, `\n${token.replace(/.{72}/g, '$&\r\n ')}\n`)
   const second = await newSite(ctx, 'site-c.example')
-  await assert.rejects(join_(second, token), /site-a.example refuses: the token was used by/)
+  await assert.rejects(
+    join_(second, token),
+    /site-a.example refuses: the token was already used by/,
+  )
   await assert.rejects(
     join_(second, sponsor.invite({ secret: '00'.repeat(16) })),
-    /refuses: the token is unknown or has expired/,
+    /refuses: unknown or expired token/,
   )
   const impostor = await newSite(ctx, 'site-b.example')
   await assert.rejects(join_(impostor, sponsor.invite()), /site named site-b.example is a member/)
@@ -219,7 +222,7 @@ t('join names the addresses of a sponsor that does not answer', async (ctx) => {
   const stranger = sponsor.invite({
     key: Buffer.from(readKeys(directory, ['network']).network.publicKey).toString('hex'),
   })
-  await assert.rejects(join_(directory, stranger), /site-a.example gave no answer. Tried \/ip4/)
+  await assert.rejects(join_(directory, stranger), /site-a.example did not respond. Tried \/ip4/)
   await sponsor.stop()
   const error = await assert.rejects(join_(directory, token), /The token can be used again/)
   assert.match(error.message, sponsor.addresses[0] ?? 'none')
@@ -244,8 +247,8 @@ t('join believes nothing that does not verify', async (ctx) => {
     }
   }
   const lies: readonly (readonly [(answer: JoinResponse) => Partial<JoinResponse>, RegExp])[] = [
-    [() => ({ federation: foreignAnswer?.federation ?? '' }), /about another federation/],
-    [() => ({ federation: 'nothing' }), /no statement of the federation/],
+    [() => ({ federation: foreignAnswer?.federation ?? '' }), /for another federation/],
+    [() => ({ federation: 'nothing' }), /no federation statement/],
     [({ members }) => ({ members: members.slice(0, 1) }), /does not admit this site/],
     [({ members }) => ({ members: members.slice(1) }), /1 of its members: /],
     [({ members }) => ({ members: [...members, ...members.slice(0, 1)] }), /site-a.example twice/],
@@ -255,7 +258,7 @@ t('join believes nothing that does not verify', async (ctx) => {
     ],
     [
       ({ members }) => ({ members: members.map((one) => ({ ...one, policy: '' })) }),
-      /nobody in it admits site-b.example/,
+      /it contains no admission of site-b.example/,
     ],
     [
       ({ members }) => ({
@@ -271,7 +274,7 @@ t('join believes nothing that does not verify', async (ctx) => {
   for (const [change, pattern] of lies) {
     lie(change)
     const error = await assert.rejects(join_(directory, token), pattern)
-    assert.match(error.message, 'the answer of site-a.example does not verify')
+    assert.match(error.message, 'cannot verify the response from site-a.example')
     assert.equal(ledgerHead(await tablesOf(directory)), undefined)
   }
   sponsor.meddle = undefined
@@ -282,7 +285,7 @@ t('join does not work beside a running node', async (ctx) => {
   const sponsor = await startSponsor(ctx, 'site-a.example')
   const directory = await newSite(ctx, 'site-b.example')
   const lock = acquireLock(directory)
-  await assert.rejects(join_(directory, sponsor.invite()), /a node runs on .* already/)
+  await assert.rejects(join_(directory, sponsor.invite()), /a daemon is already running on/)
   lock.release()
   await join_(directory, sponsor.invite())
 })

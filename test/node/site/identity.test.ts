@@ -57,7 +57,7 @@ t('has mode 0600 under any umask', (ctx) => {
 t('never overwrites', (ctx) => {
   const path = join(ctx.tmp(), 'a.key')
   const made = generateKey(path)
-  assert.throws(() => generateKey(path), /already; a key is never overwritten/)
+  assert.throws(() => generateKey(path), /already exists; keys are never overwritten/)
   assert.equal(readKey(path), made)
   writeFileSync(path, '')
   assert.throws(() => generateKey(path), /already/)
@@ -68,7 +68,10 @@ t('refuses a key that others can read or write', (ctx) => {
   generateKey(path)
   for (const mode of [0o640, 0o604, 0o620, 0o602, 0o610, 0o601, 0o644, 0o777]) {
     chmodSync(path, mode)
-    const error = assert.throws(() => readKey(path), /expected mode 0600, got 0\d+: others may/)
+    const error = assert.throws(
+      () => readKey(path),
+      /expected mode 0600, got 0\d+: other users may/,
+    )
     assert.match(error.message, mode.toString(8))
   }
   chmodSync(path, 0o400)
@@ -80,7 +83,7 @@ t('refuses a key of another owner', (ctx) => {
   const path = join(ctx.tmp(), 'a.key')
   generateKey(path)
   chownSync(path, 12_345, 12_345)
-  assert.throws(() => readKey(path), /expected it to belong to user 0, .* to 12345; chown 0/)
+  assert.throws(() => readKey(path), /expected owner 0, got 12345; chown 0/)
 })
 
 t('refuses what is not a key, and shows nothing of it', (ctx) => {
@@ -101,7 +104,7 @@ t('refuses what is not a key, and shows nothing of it', (ctx) => {
   for (const [index, text] of bad.entries()) {
     const path = join(directory, `${index}.key`)
     writeFileSync(path, text, { mode: 0o600 })
-    const error = assert.throws(() => readKey(path), /expected 64 lower-case hexadecimal digits/)
+    const error = assert.throws(() => readKey(path), /expected 64 lowercase hexadecimal digits/)
     assert.notMatch(error.message, '9f9f')
   }
   const good = join(directory, 'good.key')
@@ -112,6 +115,6 @@ t('refuses what is not a key, and shows nothing of it', (ctx) => {
   linkSync(good, join(directory, 'hard.key'))
   assert.ok(readKey(join(directory, 'hard.key')))
   mkdirSync(join(directory, 'folder.key'), { mode: 0o700 })
-  assert.throws(() => readKey(join(directory, 'folder.key')), /expected a file, got something else/)
-  assert.throws(() => readKey(join(directory, 'none.key')), /there is no such file; restore it/)
+  assert.throws(() => readKey(join(directory, 'folder.key')), /not a regular file/)
+  assert.throws(() => readKey(join(directory, 'none.key')), /no such file; restore it/)
 })

@@ -35,7 +35,10 @@ t('refuses a second start and names the first process', async (ctx) => {
   const directory = ctx.tmp()
   const first = start(ctx, directory)
   await eventually(() => first.said() === 'locked\n', { unless: exitOf(first.child) })
-  const error = assert.throws(() => acquireLock(directory), /already: process \d+, since 20/)
+  const error = assert.throws(
+    () => acquireLock(directory),
+    /already running on .*: process \d+, since 20/,
+  )
   assert.match(error.message, `process ${first.child.pid},`)
   assert.match(error.message, `kill ${first.child.pid}`)
   const second = start(ctx, directory)
@@ -72,7 +75,7 @@ t('goes to one only of many that find it stale', async (ctx) => {
   const winners = crowd.filter((one) => one.said().includes('locked'))
   assert.equal(winners.length, 1)
   for (const one of crowd) {
-    if (one !== winners[0]) assert.match(one.said(), `already: process `)
+    if (one !== winners[0]) assert.match(one.said(), /already running on .*: process /)
   }
 })
 
@@ -102,7 +105,7 @@ t('a holder on another machine counts while it touches its file', (ctx) => {
   const hold = (changes: object): void =>
     writeFileSync(path, JSON.stringify({ ...said, startTicks: '1', ...changes }))
   hold({ machine: 'other 12ab', bootId: 'another' })
-  assert.throws(() => acquireLock(directory), /on the machine other or in a container/)
+  assert.throws(() => acquireLock(directory), /on machine other or in a container/)
   // Another container here: one boot, another process namespace.
   hold({ bootId: `${String(said['bootId']).split(' ')[0]} pid:[1]` })
   assert.throws(() => acquireLock(directory), /in a container there/)

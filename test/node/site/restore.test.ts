@@ -77,11 +77,11 @@ t('fills an empty mount point, fixes modes, and stores no root key', async (ctx)
 t('refuses a running site, a newer database, another site and a wrong key', async (ctx) => {
   const [own, other] = [await backedUp(ctx), await backedUp(ctx)]
   const lock = acquireLock(own.directory)
-  await assert.rejects(restore({ ...own, replace: true }), /runs on .* already/)
+  await assert.rejects(restore({ ...own, replace: true }), /is already running on/)
   lock.release()
   const before = readdirSync(own.directory)
   await assert.rejects(restore(own), /is not older than the backup .* add --replace/)
-  await assert.rejects(restore({ ...other, directory: own.directory }), /keys of another site/)
+  await assert.rejects(restore({ ...other, directory: own.directory }), /keys of different sites/)
   await assert.rejects(
     restore({ ...own, rootKey: other.rootKey, replace: true }),
     /this is not the root key of site-a\.example/,
@@ -90,7 +90,7 @@ t('refuses a running site, a newer database, another site and a wrong key', asyn
   await assert.rejects(restore({ ...own, backup: ctx.tmp() }), /not a complete backup/)
   const used = ctx.tmp()
   writeFileSync(join(used, 'thesis.tex'), '')
-  await assert.rejects(restore({ ...own, directory: used }), /not empty \(it has thesis/)
+  await assert.rejects(restore({ ...own, directory: used }), /not empty \(it contains thesis/)
   assert.equal(readdirSync(own.directory), before)
   assert.equal(await epochAtStart(own.directory), 1)
 })

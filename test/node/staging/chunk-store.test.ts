@@ -128,7 +128,7 @@ t('a full quota refuses with the way out, and leaves nothing half-done', async (
   writeFileSync(source, randomBytes(11 * MiB))
   const error = await assert.rejects(
     store.addFile(source, 'big'),
-    /is full: .* do not fit in its 10 MiB \(.* are taken\); fetch or cancel/,
+    /is full: another .* would exceed its limit of 10 MiB \(.* in use\); fetch or cancel/,
   )
   assert.equal(codeOf(error), 'SPOOL_FULL')
   assert.ok(store.usage().bytes <= 10 * MiB)
@@ -316,7 +316,7 @@ t('on a disk that is really full nothing half-written stays', async (ctx) => {
   const store = await open(directory)
   const source = join(ctx.tmp(), 'big')
   writeFileSync(source, randomBytes(20 * MiB))
-  const error = await assert.rejects(store.addFile(source, 'big'), /what the disk has left/)
+  const error = await assert.rejects(store.addFile(source, 'big'), /the free disk space/)
   assert.equal(codeOf(error), 'SPOOL_FULL')
   assert.equal(filesIn(join(directory, 'partial')), [])
   for (const name of filesIn(join(directory, 'chunks'))) {

@@ -84,13 +84,13 @@ t('everything that cannot go along is named at once', async (ctx) => {
   )
   assert.equal(codeOf(error), 'PATH_REFUSED')
   for (const text of [
-    '"d/leaves" is a symbolic link that leaves',
+    '"d/leaves" is a symbolic link that points outside',
     `(to "${base}/out/secret")`,
     '"d/etc" is a symbolic link',
-    '"d/dangling" leads nowhere',
-    '"d/sub/loop" is a link to a directory above it',
+    '"d/dangling" is a broken link',
+    '"d/sub/loop" is a link to one of its parent directories',
     '"d/fifo" is a fifo',
-    '"d/new\\nline" has a control character',
+    '"d/new\\nline" contains a control character',
     '"d/odd/f\ufffd" has a name that is not UTF-8',
     '"absent" does not exist',
     '"../x" has a \'..\' component',
@@ -112,7 +112,7 @@ t('a file below a file, a reserved name: refused', async (ctx) => {
     /"f\/g" meets "f"/,
   )
   await refused([{ from: '.' }], /"\.gridnode" starts with '\.gridnode'/)
-  await refused([{ from: '.gridnode/x' }], /belongs to gridnode/)
+  await refused([{ from: '.gridnode/x' }], /is reserved for gridnode/)
   await refused([{ from: '/dev/null' }], /is neither a file nor a directory/)
 })
 

@@ -163,7 +163,7 @@ t('when the fetch that asked first fails, the one that waited asks its own sourc
   await asked.promise
   const second = fetchTree(into(host, tree, wireTo(home.store)))
   gate.resolve()
-  await assert.rejects(first, /the line went dead.*goes on from here/)
+  await assert.rejects(first, /the line went dead.*will resume it/)
   await second
   assert.equal((await heldBy(host, tree)).length, 2)
 })
@@ -183,7 +183,7 @@ t('drops wrong bytes, keeps the right ones and gives up after three tries', asyn
   const wire = wireTo(home.store, { falsify })
   let last: TransferProgress | undefined
   const options = { ...into(host, tree, wire), onProgress: (p: TransferProgress) => (last = p) }
-  const error = await assert.rejects(fetchTree(options), /wrong bytes for chunk .* 3 times/)
+  const error = await assert.rejects(fetchTree(options), /invalid data for chunk .* 3 times/)
   assert.equal(codeOf(error), 'CHUNK_MISMATCH')
   assert.equal(last?.mismatches, 3)
   assert.equal((await heldBy(host, tree)).length, 1)
@@ -230,7 +230,7 @@ t('a tree hash that names something else is refused', async (ctx) => {
     assert.ok(treeHash)
     const error = await assert.rejects(
       fetchTree(into(host, { treeHash }, wireTo(home.store))),
-      /is refused: not a manifest/,
+      /was rejected: invalid manifest/,
     )
     assert.equal(codeOf(error), 'TREE_REFUSED')
   }

@@ -96,10 +96,10 @@ t('a second placing goes through nothing that a job has planted', async (ctx) =>
     const error = await assert.rejects(site.workspace.place(manifest, directory), pattern)
     assert.equal(codeOf(error), 'PLACE_REFUSED')
   }
-  await refused(/cannot place "in" in .*: a link or a file stands where a directory goes/)
+  await refused(/cannot place "in" in .*: expected a directory, found a link or a file/)
   rmSync(join(directory, 'in'))
   mkdirSync(join(directory, 'in/f'), { recursive: true })
-  await refused(/"in\/f" .*: a directory stands where a file goes/)
+  await refused(/"in\/f" .*: expected a file, found a directory/)
   rmSync(join(directory, '.gridnode'), { recursive: true })
   symlinkSync(outside, join(directory, '.gridnode'))
   await refused(/cannot place "\.gridnode"/)
@@ -202,10 +202,14 @@ t('a hostile job gets nothing from outside collected', async (ctx) => {
   assert.equal(filesOf(collected), ['inside', 'inside-dir/f', 'real/f'])
   const problems = new Map(collected.problems.map(({ path, problem }) => [path, problem]))
   for (const name of ['absolute', 'relative', 'dir', 'environ', 'fd', 'zero', 'sibling']) {
-    assert.match(problems.get(name) ?? '', /symbolic link that leaves|leads nowhere/, name)
+    assert.match(
+      problems.get(name) ?? '',
+      /symbolic link that points outside|is a broken link/,
+      name,
+    )
   }
   assert.match(problems.get('fifo') ?? '', 'is a fifo')
-  assert.match(problems.get('dangling') ?? '', 'leads nowhere')
+  assert.match(problems.get('dangling') ?? '', 'is a broken link')
   assert.match(problems.get('loop') ?? '', 'a loop')
   assert.match(problems.get('new\nline') ?? '', 'control character')
   const one = await collect(site, directory, 'absolute')
@@ -248,13 +252,13 @@ t('peeks at the output as it grows, and at nothing else', async (ctx) => {
   assert.equal((await peek(500)).bytes.length, 0)
   rmSync(join(directory, '.gridnode/stdout'))
   symlinkSync('/etc/passwd', join(directory, '.gridnode/stdout'))
-  await assert.rejects(peek(0), /no longer the file/)
+  await assert.rejects(peek(0), /no longer the job's output file/)
   rmSync(join(directory, '.gridnode/stdout'))
   execFileSync('mkfifo', [join(directory, '.gridnode/stdout')])
-  await assert.rejects(peek(0), /no longer the file/)
+  await assert.rejects(peek(0), /no longer the job's output file/)
   rmSync(join(directory, '.gridnode'), { recursive: true })
   symlinkSync('/etc', join(directory, '.gridnode'))
-  await assert.rejects(peek(0), /no longer the file/)
+  await assert.rejects(peek(0), /no longer the job's output file/)
 })
 
 t('removes whatever a job has built, and only that', async (ctx) => {
@@ -300,7 +304,7 @@ t('never removes, places or reads outside the spool', async (ctx) => {
     `${spool}/../chunks/ab`,
   ]
   for (const path of paths) {
-    await assert.rejects(async () => site.workspace.remove(path), /is a job's directory in/)
+    await assert.rejects(async () => site.workspace.remove(path), /must be a job directory in/)
   }
   symlinkSync(outside, join(spool, tranche))
   const planted = site.workspace.directory(tranche, 0)

@@ -190,7 +190,7 @@ t('what is no older export of this log is refused and left as it is', async (ctx
   assert.match(await refusal({ ...at, tables: small }), /more than the \d+ of this ledger/)
   const branch = { ...at, tables: small }
   say(branch, tariffInput({ task: 0, core: 2, gib: 0 }))
-  assert.match(await refusal(branch), /has other entries than the first/)
+  assert.match(await refusal(branch), /its entries differ from the first/)
   writeFileSync(join(target, 'checkpoint'), 'no checkpoint')
   assert.match(await refusal(at), /its checkpoint cannot be read/)
 })
@@ -264,7 +264,7 @@ t('a database at or beyond its mark goes on; one behind it is quarantined', asyn
   )
   const forked = await failureOf(checkMark(path, branch, await headOf(branch)))
   assert.equal(forked.code, 'QUARANTINE')
-  assert.match(forked.message, /the first 10 entries of the database are others/)
+  assert.match(forked.message, /the first 10 entries of the database differ/)
 })
 
 t('every byte of the mark matters', async (ctx) => {

@@ -70,7 +70,7 @@ t('a second opener is told that the directory is in use', async (ctx) => {
   ctx.after(() => store.close())
   const error = await failureOf(openStore(directory))
   assert.equal(error.code, 'LOCKED')
-  assert.match(error.message, /another gridnode has it open/)
+  assert.match(error.message, /another gridnode process has it open/)
 })
 
 t('a directory that cannot be made is reported with its path', async (ctx) => {

@@ -89,7 +89,7 @@ t('leaves out what is too much, and says how much that was', () => {
   logger.info('again')
   assert.equal(
     lines.slice(10).map((line) => JSON.parse(line).text),
-    ['log lines were left out', 'again'],
+    ['log lines were dropped', 'again'],
   )
   assert.equal(JSON.parse(lines[10] ?? '').lines, 40)
   assert.equal(logger.counters(), { debug: 0, info: 51, warn: 0, error: 0, left_out: 40 })

@@ -31,8 +31,8 @@ t('[NAME-2] is proven by a plain file that only its owner can write to, once', a
   assert.ok(!existsSync(path), 'it is gone, and proves nothing again')
   const tries: readonly (readonly [string, () => void])[] = [
     ['no such file', () => undefined],
-    ['got a link', () => symlinkSync(plain, path)],
-    ['another name beside this', () => linkSync(plain, path)],
+    ['got a symbolic link', () => symlinkSync(plain, path)],
+    ['several hard links', () => linkSync(plain, path)],
     [
       'mode 664',
       () => {
@@ -41,8 +41,8 @@ t('[NAME-2] is proven by a plain file that only its owner can write to, once', a
       },
     ],
     ['4097 bytes', () => writeFileSync(path, 'x'.repeat(4_097), { mode: 0o644 })],
-    ['something else', () => assert.equal(spawnSync('mkfifo', [path]).status, 0)],
-    ['something else', () => mkdirSync(path)],
+    ['another file type', () => assert.equal(spawnSync('mkfifo', [path]).status, 0)],
+    ['another file type', () => mkdirSync(path)],
   ]
   for (const [why, make] of tries) {
     make()
@@ -56,7 +56,7 @@ t('[NAME-2] is proven by a plain file that only its owner can write to, once', a
   chownSync(other, 65_534, 65_534)
   const hidden = await readLoginProof(other)
   assert.ok(!hidden.ok)
-  assert.match(hidden.refusal, 'this disk hides owners. Use an SSH key')
+  assert.match(hidden.refusal, 'this file system hides file owners; use an SSH key')
 })
 
 t('[NAME-3] whoever has no ssh-keygen reads so', async (ctx) => {
@@ -67,7 +67,7 @@ t('[NAME-3] whoever has no ssh-keygen reads so', async (ctx) => {
   process.env['PATH'] = ctx.tmp()
   const checked = await isSshSigned('text', 'signature', ['ssh-ed25519 AAAA'])
   assert.ok(!checked.ok)
-  assert.match(checked.refusal, 'ssh-keygen cannot be run by the node')
+  assert.match(checked.refusal, 'the daemon cannot run ssh-keygen')
 })
 
 t('[NAME-3] an ssh-keygen without -Y is reported as too old', async (ctx) => {
@@ -82,5 +82,5 @@ t('[NAME-3] an ssh-keygen without -Y is reported as too old', async (ctx) => {
   process.env['PATH'] = bin
   const checked = await isSshSigned('text', 'signature', ['ssh-ed25519 AAAA'])
   assert.ok(!checked.ok)
-  assert.match(checked.refusal, 'too old: it needs OpenSSH 8.1')
+  assert.match(checked.refusal, 'too old (OpenSSH 8.1 is required)')
 })

@@ -61,7 +61,10 @@ t('a page is read only when the one before is taken', async () => {
 })
 
 t('a missing entry is an error, and so is a reader that has gone', async () => {
-  await assert.rejects(indexes(storeOf(300), 0, 400), /lacks an entry of the ledger between 256/)
+  await assert.rejects(
+    indexes(storeOf(300), 0, 400),
+    /a ledger entry between 256 and 400 is missing/,
+  )
   const stop = new AbortController()
   stop.abort(new Error('gone'))
   await assert.rejects(indexes(storeOf(300), 0, 300, stop.signal), /gone/)

@@ -17,6 +17,9 @@ t('a job that only its home runs has none, and a job elsewhere has', async () =>
     assert.ok(found.ok)
     const { lines, missing } = found.value
     assert.equal(lines.length > 0, place === 'remote')
-    assert.match(missing.join(), place === 'home' ? /^no other site ran any of job/ : /metered/)
+    assert.match(
+      missing.join(),
+      place === 'home' ? /^job \w+ did not run at another site/ : /metered/,
+    )
   }
 })

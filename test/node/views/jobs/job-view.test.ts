@@ -65,7 +65,10 @@ t('a job that waits for its begin says when that is', () => {
   const begin_ms = Date.UTC(2025, 5, 20, 16, 30)
   submitJob(world, home!, jobWith({ begin_ms }))
   const [, job] = [...view(home!).entries('jobs')][0]! as [string, Job]
-  assert.equal(jobSummary(home!.tables, job).note, 'waits for its begin at 2025-06-20 16:30:00Z')
+  assert.equal(
+    jobSummary(home!.tables, job).note,
+    'waits for its scheduled start at 2025-06-20 16:30:00Z',
+  )
 })
 
 t('other policies are told of where they would have chosen otherwise', () => {
