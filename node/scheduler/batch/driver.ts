@@ -40,7 +40,13 @@ import type { BatchShell, JobScript, SchedulerDialect, Target } from './dialect.
 import { enterBatchTask } from './enter.ts'
 import { followJobs, lockTasks, preventFurtherTasks, rowsOfTasks } from './job-of-task.ts'
 import { batchScript } from './job-script.ts'
-import { eligibleQueues, queuesOf, schedulerGpuModel } from './limits.ts'
+import {
+  capacityFor,
+  checkWalltime,
+  eligibleQueues,
+  queuesOf,
+  schedulerGpuModel,
+} from './limits.ts'
 import { accountingPauseMsMin, poll } from './poll.ts'
 import { memoizingShell, watchRecords } from './query-batching.ts'
 import { indexRows } from './rows.ts'
@@ -470,24 +476,8 @@ export class BatchDriver implements Driver {
     const seen = session.capacity ?? (await this.capacity(signal))
     const capacity = capacityFor(submission, seen) ?? seen
     const refusal = this.#dialect.refuse?.(submission, capacity)
-    if (refusal) return refusal
-    const candidates = queuesOf(submission, capacity, this.#dialect.queue)
-    const limit = Math.max(0, ...candidates.map((queue) => queue.walltimeSecondsMax))
-    const walltime = submission.resources.walltimeSeconds
-    if (candidates.length === 0 || walltime <= limit) return undefined
-    const words = `walltime of ${walltime} seconds exceeds the limit of ${limit}; request less`
-    return { reason: 'tooLarge', words }
+    return refusal ?? checkWalltime(submission, capacity, this.#dialect.queue)
   }
-}
-
-/**
- * Returns the capacity of the submission's queue if it is tracked, otherwise the default capacity.
- */
-function capacityFor(
-  { queue }: Pick<Submission, 'queue'>,
-  capacity: Capacity | undefined,
-): Capacity | undefined {
-  return capacity?.named?.find(({ name }) => name === queue)?.capacity ?? capacity
 }
 
 function unfinishedTasks(tranche: Tranche, taskIndexes: readonly number[] | 'all'): BatchTask[] {

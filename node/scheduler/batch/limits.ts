@@ -99,3 +99,27 @@ export function checkNodeLimits(
   }
   return undefined
 }
+
+/**
+ * Returns the capacity of the submission's queue if it is tracked, otherwise the default capacity.
+ */
+export function capacityFor(
+  { queue }: Pick<Submission, 'queue'>,
+  capacity: Capacity | undefined,
+): Capacity | undefined {
+  return capacity?.named?.find(({ name }) => name === queue)?.capacity ?? capacity
+}
+
+/** Rejects a walltime that none of the submission's queues allows. */
+export function checkWalltime(
+  submission: Submission,
+  capacity: Capacity,
+  defaultQueue: string | undefined,
+): SubmitRefusal | undefined {
+  const candidates = queuesOf(submission, capacity, defaultQueue)
+  const limit = Math.max(0, ...candidates.map((queue) => queue.walltimeSecondsMax))
+  const walltime = submission.resources.walltimeSeconds
+  if (candidates.length === 0 || walltime <= limit) return undefined
+  const words = `walltime of ${walltime} seconds exceeds the limit of ${limit}; request less`
+  return { reason: 'tooLarge', words }
+}

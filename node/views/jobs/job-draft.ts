@@ -42,7 +42,7 @@ import type {
   DraftFault,
   DraftJob,
   DraftResponse,
-  LocalTime as LocalMoment,
+  LocalTime as ParsedLocalTime,
 } from '../../http/api/drafts.ts'
 
 export interface Draft {
@@ -171,7 +171,7 @@ function jobOf(
     returnsChanges: true,
   })
   if (!document.ok) return refuse(document.refusal.detail)
-  const time = (time: BeginOption | undefined): LocalMoment | undefined =>
+  const time = (time: BeginOption | undefined): ParsedLocalTime | undefined =>
     time && timeOf(time, draft.now)
   const [begin, deadline, startBy] = [merged.begin, merged.deadline, merged.startBy].map(time)
   return ok({
@@ -185,7 +185,7 @@ function jobOf(
   })
 }
 
-function timeOf(time: BeginOption, now: LocalTime): LocalMoment {
+function timeOf(time: BeginOption, now: LocalTime): ParsedLocalTime {
   if (time.kind === 'in') return { inSeconds: time.seconds }
   const { year, month, day, hour, minute, second } = nextTime(time, now)
   return { at: [year, month, day, hour, minute, second] }

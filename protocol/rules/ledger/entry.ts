@@ -1,8 +1,10 @@
 // Validates a statement and appends it to a log. The checks are, in order of precedence:
 // addressing, federation, membership, epoch, signature and sequence. The statement is then applied
-// (public-statements.ts) and the entry is written. Invariants: a refusal writes nothing. Sequences between
-// this site and another have no gaps. Sequences of other sites' public statements may have gaps,
-// but never two statements with the same number.
+// (public-statements.ts) and the entry is written.
+//
+// Invariants: a refusal writes nothing. Sequences between this site and another have no gaps.
+// Sequences of other sites' public statements may have gaps, but never two statements with the same
+// number.
 
 import { verifySealed, type Sealed } from '../../base/envelope.ts'
 import type { Sid, SiteName } from '../../base/ids.ts'
