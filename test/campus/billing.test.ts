@@ -32,7 +32,7 @@ t('a job is charged to the account of its home, invoiced, recorded and refunded'
   const submit = 'gridnode submit -w --place remote -t 1m -- true'
   await eventually(async () => /slurm\.example/.test(await ada.run('gridnode offers')))
   const refused = await ada.attempt(submit)
-  assert.match(refused.err, 'needs up to 2.00 cr for one task; ada gets 1.00 cr a month')
+  assert.match(refused.err, 'needs up to 2.00 cr for one task; ada is allowed 1.00 cr per month')
   await admin.run('gridnode topup 4 --user ada --reason thesis')
   await ada.run(submit)
   assert.match(await host.user('root').run('squeue -h -t all -o %a'), 'grid_embedded.example')

@@ -82,10 +82,13 @@ t('each submitting command warns of a job that no site can run, and queues it', 
   await eventually(
     async () => (await ada().run('squeue -h -n huge -o %r', slurm)) === 'PartitionConfig\n',
   )
-  assert.match(await ada().run('bjobs -p', { compat: 'lsf' }), /\n no site .* needs 2 TiB/)
-  assert.match(await ada().run('qstat -f', { compat: 'posix' }), /comment = no site can run it/)
+  assert.match(
+    await ada().run('bjobs -p', { compat: 'lsf' }),
+    /\n no eligible site: .* needs 2 TiB/,
+  )
+  assert.match(await ada().run('qstat -f', { compat: 'posix' }), /comment = no eligible site/)
   await eventually(async () =>
-    /scheduling info: +no site .* needs 2 TiB/.test(
+    /scheduling info: +no eligible site: .* needs 2 TiB/.test(
       await ada().run('qstat -j wide', { compat: 'grid_engine' }),
     ),
   )

@@ -70,8 +70,8 @@ t('results for a link to scratch arrive beside the link, and that is said', asyn
   await work.run('mkdir -p $SCRATCH/r; ln -s $SCRATCH/r results')
   const { err } = await work.attempt("sbatch -W -t 1 --wrap 'echo 1 >results/r1.txt'")
   assert.equal(await work.run('cat results.gridnode-*/r1.txt; ls $SCRATCH/r'), '1\n')
-  assert.match(err, /results is not sent: it is a link out of/)
-  assert.match(err, /symbolic link \S+results; the job's files for it are in \S+results\.gridnode-/)
+  assert.match(err, /results is not sent: it is a link to \S+, outside /)
+  assert.match(err, /symbolic link \S+results; they are stored in \S+results\.gridnode-/)
 })
 
 t('every file that is not copied back is named, also without a waiting command', async () => {
@@ -130,7 +130,7 @@ t('paths that do not travel are named at submission', async () => {
       `helper.py, line 1: ${work.ada.scratch}/ref.fa`,
     ].map((text) => `gridnode: warning: ${text}`),
   )
-  assert.match(err, /software of this site.*--require.*--place home/)
+  assert.match(err, /is installed at this site.*--require.*--place home/)
 })
 
 t('a script with directives returns its new and changed files by default', async () => {

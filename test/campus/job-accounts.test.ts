@@ -106,7 +106,7 @@ t('a task whose directory is missing on the compute node is lost by the site', a
   const ada = site.user('ada')
   const job = (await ada.run(`${submit('slurm')} --quiet -- true`)).trim()
   await eventually(async () =>
-    /could not enter its directory/.test(
+    /cannot access the task directory/.test(
       (await ada.attempt(`gridnode why ${job}; gridnode status ${job}`)).out,
     ),
   )

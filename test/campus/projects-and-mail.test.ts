@@ -64,7 +64,7 @@ t('every spelling of a project pays from it, and is only for its members', async
   assert.match(await ada.run('gridnode status --project TG-ABC123'), /job\.sh[^]*job\.sh/)
   const refused = await home.user('bob').attempt('gridnode submit --project tg-Abc123 -- true')
   assert.equal(refused.code, 1)
-  assert.match(refused.err, 'bob does not belong to TG-ABC123')
+  assert.match(refused.err, 'bob is not a member of project TG-ABC123')
 })
 
 t('a mistyped project and an address that gets no mail are named at submission', async () => {
@@ -88,7 +88,7 @@ t('a job whose dependency has failed is reported to both addresses', async () =>
       'job.sh',
     { cwd: 'work', compat: 'slurm', host: home },
   )
-  const mail = await mailWith(/Subject: .* second \w+: it has failed/)
+  const mail = await mailWith(/Subject: .* second \w+: failed \(/)
   assert.match(mail, /^args: -i a@uni\.example b@uni\.example\n/)
 })
 
@@ -104,7 +104,7 @@ t('time limits are reported, and a task killed for its memory has that reason', 
   )
   assert.match(
     await mailWith(/Subject: .* large\.sh /),
-    /\nTask 0 failed: .*more memory.* Request more memory\.\n/,
+    /\nTask 0 failed: .*memory limit exceeded.* Request more memory\.\n/,
   )
   await mailWith(/slow\.sh \w+: a task reached 50% of its time limit/)
   await mailWith(/slow\.sh \w+: a task reached its time limit/)

@@ -66,7 +66,7 @@ t('a second user sees the queue, but no contents, and inherits no files', async 
 t('whole group names decide who may submit to a project or get a quote for it', async () => {
   for (const command of ['submit --project Physics', 'quote --project physics']) {
     const { err } = await bob.attempt(`gridnode ${command} -- true`)
-    assert.match(err, 'bob does not belong to physics')
+    assert.match(err, 'bob is not a member of project physics')
   }
   await ada.run('gridnode quote --project physics -- true')
 })
@@ -98,14 +98,17 @@ t('[NAME-8] jobs of a user who has left are held, cancelled and erased', async (
   assert.equal((await detailOf(job)).heldTasks, '1-12')
   await eventually(() => !root.exists('/srv/gridnode/people/large'))
   for (const command of ['submit --project lab -- true', `release ${job}`]) {
-    assert.match((await bob.attempt(`gridnode ${command}`)).err, 'bob does not belong to lab')
+    assert.match(
+      (await bob.attempt(`gridnode ${command}`)).err,
+      'bob is not a member of project lab',
+    )
   }
   assert.match(
     await admin.run('gridnode people forget bob'),
     new RegExp(`${job} .* lab\n.*gridnode cancel --operator --user bob`),
   )
-  assert.match((await admin.attempt('gridnode people erase bob')).err, `job ${job} is still open`)
-  assert.match(await admin.run('gridnode people forget --cancel bob'), 'cancelled 1 open job')
+  assert.match((await admin.attempt('gridnode people erase bob')).err, `job ${job} is still active`)
+  assert.match(await admin.run('gridnode people forget --cancel bob'), 'cancelled 1 unfinished job')
   await eventually(
     async () =>
       (await detailOf(job)).contracts.every(({ state }) => state === 'settled') &&

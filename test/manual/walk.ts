@@ -58,7 +58,7 @@ export async function loseAndRestore(site: Terminal, member: Member): Promise<vo
   transcribe('\n## The disk is replaced\n')
   await site.run('root', 'systemctl stop gridnode && umount --lazy /srv/gridnode')
   await site.run('root', `${mountDisk} && chown gridnode /srv/gridnode`)
-  assert.match(await site.follow('Restore a backup'), /b\.example is in epoch 2/)
+  assert.match(await site.follow('Restore a backup'), /b\.example is now in epoch 2/)
   await eventually(async () => (await pairOf(site))?.balance === owed, {
     what: 'the balance is back',
   })
@@ -96,7 +96,7 @@ export async function upgradeAndProbe(site: Terminal, member: Member): Promise<v
   const seen = await site.attempt('bob', `gridnode status --json ${job}; gridnode status`)
   assert.ok(!/confidential|tee result/.test(seen.out), "bob does not see ada's script")
   const outsider = await site.attempt('eve', 'gridnode status')
-  assert.match(outsider.err, /open to the group gridnode, and you are not in it/)
+  assert.match(outsider.err, /restricted to group gridnode, and you are not a member/)
   await site.run('gridnode', 'gridnode health')
 }
 
@@ -145,7 +145,7 @@ export async function followTheRest(site: Terminal): Promise<void> {
     (await site.attempt('ada', 'gridnode submit -- true')).err,
     /chmod go\+rX \/srv\/gridnode\/job-defaults/,
   )
-  assert.match(await site.follow('Leave quarantine'), /b\.example is in epoch 3/)
+  assert.match(await site.follow('Leave quarantine'), /b\.example is now in epoch 3/)
   // The restart has made both readable.
   assert.match(await site.run('ada', `gridnode status --json $(${submit})`), /walltime\w*": 420/)
   await site.follow('Monitoring')

@@ -223,8 +223,8 @@ const same: readonly string[] = [
 
 /** Grid Engine can, or knows that it cannot; a federation refuses it by what it names. */
 const ours: readonly (readonly [lines: string, what: RegExp])[] = [
-  ['#$ -l h_rt=INFINITY', /expected a limit/],
-  ['#$ -N crlf\r', /DOS line break/],
+  ['#$ -l h_rt=INFINITY', /expected a finite time limit/],
+  ['#$ -N crlf\r', /DOS line ending/],
   ['#$ -l arch=lx-amd64', /arch/],
   ['#$ -N x\n#$ -l hostname=*', /hostname/],
 ]

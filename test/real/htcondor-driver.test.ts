@@ -60,7 +60,7 @@ function ownTests(): void {
   t('an administrator removes a job, and holds one that runs', async (ctx) => {
     const { rig, driver } = await open(ctx)
     for (const [program, how, words] of [
-      ['condor_rm', 'stopped', /somebody at the site/],
+      ['condor_rm', 'stopped', /by a user at the site/],
       ['condor_hold', 'lost', /./],
     ] as const) {
       const submission = submissionOf(rig, 'echo begun; sleep 8000')
@@ -92,7 +92,7 @@ function ownTests(): void {
     const [ended] = await allEnded(driver, submission.tag)
     assert.equal(
       [ended?.how, ended?.exitCode, ended?.words],
-      ['lost', -1, 'HTCondor would have started it a second time'],
+      ['lost', -1, 'HTCondor would have restarted the task'],
     )
     assert.equal(readOutput(submission, 0).stdout, 'begun\n')
   })
@@ -158,7 +158,9 @@ function ownTests(): void {
       { name: 'nosuch', count: 0 },
       { name: 'solver', count: 3 },
     ])
-    assert.equal(reasons, ["HTCondor's negotiator has no NOSUCH_LIMIT: these licences count 0"])
+    assert.equal(reasons, [
+      'the HTCondor negotiator does not define NOSUCH_LIMIT; these licenses are counted as 0',
+    ])
   })
 
   t('is found on this machine, with a config that works', async (ctx) => {

@@ -119,7 +119,7 @@ t("an operator's scancel is no cancel of the owner", async (ctx) => {
   assert.equal(ended.kind === 'ended' && [ended.how, ended.exitCode, ended.words], [
     'stopped',
     143,
-    'somebody at the site ended it in the scheduler',
+    'cancelled directly in the scheduler by a user at the site',
   ])
 })
 
@@ -242,5 +242,8 @@ several('places processors, nodes, chunks and licences, and shows what there is'
   )
   const tasks = [0, 1].map((taskIndex) => ({ taskIndex, directory: rig.taskDirectory() }))
   const mixed = { ...asking('00000000000006ad', { coresPerTask: 5, chunks: [one, two] }), tasks }
-  assert.match(assert.refused(await driver.submit(mixed, never), 'tooLarge').words, /one by one/)
+  assert.match(
+    assert.refused(await driver.submit(mixed, never), 'tooLarge').words,
+    /submit the tasks individually/,
+  )
 })

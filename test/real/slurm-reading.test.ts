@@ -248,10 +248,10 @@ const same: readonly string[] = [
 /** Slurm can, a federation cannot: refused here by what it names. */
 const ours: readonly (readonly [lines: string, what: RegExp])[] = [
   ['#SBATCH --exclusive', /--exclusive/],
-  ['#SBATCH --mem=0', /as nodes differ/],
-  ['#SBATCH --time=0', /expected a limit/],
+  ['#SBATCH --mem=0', /node sizes vary/],
+  ['#SBATCH --time=0', /expected a finite time limit/],
   ['#SBATCH -C intel', /-C/],
-  ['#SBATCH --gres=gpu:v100:1,gpu:a100:1', /several kinds/],
+  ['#SBATCH --gres=gpu:v100:1,gpu:a100:1', /multiple GPU types/],
   ['#SBATCH --tmp=1G', /--tmp/],
 ]
 

@@ -151,7 +151,7 @@ t('a partition that is down offers nothing and says so', async (ctx) => {
     const { coresTotal, coresFree, reasons } = await driver.capacity(never)
     assert.equal(
       [coresTotal, coresFree, reasons],
-      [0, 0, [`Slurm's partition main starts no jobs: its state is ${state}`]],
+      [0, 0, [`Slurm partition main is not starting jobs: its state is ${state}`]],
     )
   }
   const refusal = assert.refused(

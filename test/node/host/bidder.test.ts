@@ -154,7 +154,7 @@ t('one that ends is started again, and its questions count as not answered', asy
   const { bidder, heard, log } = open(ctx, program(ctx, 'read -r line; echo "no disk" >&2; exit 3'))
   bidder.ask('one', about)
   await eventually(() => heard.length === 1)
-  assert.equal(heard, ['one nothing it ended with 3'])
+  assert.equal(heard, ['one nothing it exited with code 3'])
   assert.ok(log.some((line) => line.includes('no disk')))
   // Until it runs again, each question is answered at once.
   await eventually(() => {
@@ -163,14 +163,14 @@ t('one that ends is started again, and its questions count as not answered', asy
     return heard.length === 0
   })
   await eventually(() => heard.length === 1)
-  assert.equal(heard, ['two nothing it ended with 3'])
+  assert.equal(heard, ['two nothing it exited with code 3'])
 })
 
 t('one that hangs is ended', async (ctx) => {
   const { bidder, heard } = open(ctx, program(ctx, 'exec sleep 1000'), 200)
   bidder.ask('one', about)
   await eventually(() => heard.length === 1)
-  assert.equal(heard, ['one nothing it has answered nothing for 0.2 s'])
+  assert.equal(heard, ['one nothing it did not respond for 0.2 s'])
 })
 
 t('nonsense is about the oldest question', async (ctx) => {
@@ -182,15 +182,15 @@ t('nonsense is about the oldest question', async (ctx) => {
 
 t('what cannot be started is said, and no question waits for it', async (ctx) => {
   const { bidder, heard, log } = open(ctx, '/nowhere/bid')
-  await eventually(() => log.some((line) => line.includes('it cannot be started')))
+  await eventually(() => log.some((line) => line.includes('it could not be started')))
   bidder.ask('one', about)
   await eventually(() => heard.length === 1)
-  assert.equal(heard, ['one nothing it cannot be started'])
-  assert.match(checkProgram('/nowhere/bid')!, /can be run, got "\/nowhere\/bid"$/)
+  assert.equal(heard, ['one nothing it could not be started'])
+  assert.match(checkProgram('/nowhere/bid')!, /an executable file, got "\/nowhere\/bid"$/)
   assert.equal([checkProgram(''), checkProgram('/bin/sh')], [undefined, undefined])
   const loose = program(ctx, 'cat')
   chmodSync(loose, 0o757)
-  assert.match(checkProgram(loose)!, 'market.bidder: everybody may change ')
+  assert.match(checkProgram(loose)!, `market.bidder: ${loose} is world-writable`)
 })
 
 t('[BIDDER-1] answers', () => {
@@ -205,13 +205,13 @@ t('[BIDDER-1] answers', () => {
   assert.equal(read('{"id": 7, "factor": 1.0050000001}'), price(1_005), 'as programs reckon')
   assert.equal(read('{"id":7,"factor":2}'), price(2_000))
   assert.equal(read('{"id":7,"row":"night"}'), { id: 7, answer: { kind: 'price', row: 'night' } })
-  assert.match(why('{"id":7,"row":1}'), /^expected "row" with a name of the price list/)
+  assert.match(why('{"id":7,"row":1}'), /^expected "row" with a name from the price list/)
   assert.equal(read('{"id":7,"refuse":"not\\u0007 this week"}'), {
     id: 7,
     answer: { kind: 'refuse', words: 'not  this week' },
   })
   assert.equal(why('[7]'), 'expected {"id":…}, got [7]')
-  assert.equal(why('{"factor":1}'), 'expected the "id" of the question, got {"factor":1}')
+  assert.equal(why('{"factor":1}'), 'expected the "id" of the request, got {"factor":1}')
   assert.equal(why('{"id":7,"facter":1}'), 'expected "factor", "row" or "refuse", got "facter"')
   for (const factor of ['0', '-1', '"1"', 'null', '1e9', '0.0001']) {
     assert.match(why(`{"id":7,"factor":${factor}}`), /^expected "factor" with a number/)

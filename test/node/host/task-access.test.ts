@@ -117,7 +117,7 @@ t('who has heard the name of a session does not get into it', async (ctx) => {
 t('a process is begun once, also by a host that has started anew', async (ctx) => {
   const door = open(ctx)
   const note = noteOf(tasks.ada, { command: ['true'] }, { at: clock.now() - 1_000 })
-  assert.match(String((await ask(door, tasks.ada, note))['detail']), 'ask again')
+  assert.match(String((await ask(door, tasks.ada, note))['detail']), 'try again')
   const now = noteOf(tasks.ada, { command: ['true'] })
   const first = await eventually(async () => {
     const answer = await ask(door, tasks.ada, now)

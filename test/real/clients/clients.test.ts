@@ -145,8 +145,8 @@ t(
           'held user_on_hold',
           'it runs',
           'ended True False True SIGTERM',
-          'refused DeniedByDrmException code 17: sbatch: error: --no-such: there is no such option',
-          'refused InvalidJobException code 18: there is no job 4711',
+          'refused DeniedByDrmException code 17: sbatch: error: --no-such: unknown option',
+          'refused InvalidJobException code 18: job 4711 not found',
           'refused InvalidAttributeValueException code 14: ' +
             "drmaa_remote_command: expected a command, got ''",
           '',

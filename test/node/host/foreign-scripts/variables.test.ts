@@ -348,9 +348,9 @@ t('[VAR-2] srun without Slurm refuses in words what it cannot do', (ctx) => {
   const chunks = [{ nodes: 2, cores: 2, memory_mib: 1, gpus: 0 }]
   const far = slurmTask(ctx, 'export SLURM_NNODES=2; srun hostname', { chunks })
   assert.equal([far.code, far.out], [1, ''])
-  assert.match(far.err, 'srun: error: this host has no Slurm, and nothing is started on other')
+  assert.match(far.err, 'srun: error: cannot start tasks on 2 nodes: this host has no Slurm')
   assert.match(slurmTask(ctx, 'srun -n x true').err, "expected a number of tasks, got 'x'")
-  assert.match(slurmTask(ctx, 'srun --export=NONE true').err, 'is not honoured here')
+  assert.match(slurmTask(ctx, 'srun --export=NONE true').err, 'is not supported here')
 })
 
 t('[VAR-2] a signal to srun goes to all tasks, whose highest exit code it has', (ctx) => {
@@ -400,11 +400,11 @@ t('[VAR-2] aprun: as many processes as it says, or as the job has slots', (ctx) 
 t('[VAR-2] jsrun and aprun refuse in words what they cannot do', (ctx) => {
   const cases = [
     [lsfTask(ctx, 'jsrun -n 4 -r 2 true', twoNodes), 'jsrun: error: this host has no jsrun'],
-    [lsfTask(ctx, 'jsrun --erf_input=file true'), '--erf_input is not honoured here'],
+    [lsfTask(ctx, 'jsrun --erf_input=file true'), '--erf_input is not supported here'],
     [lsfTask(ctx, 'jsrun -n x true'), "expected a number, got 'x'"],
-    [pbsTask(ctx, 'aprun -n 8 -N 4 true', twoNodes), 'nothing is started on other nodes'],
-    [pbsTask(ctx, 'aprun -n 1 true : -n 1 true'), 'several programs'],
-    [pbsTask(ctx, 'aprun -n 2'), 'a command is missing'],
+    [pbsTask(ctx, 'aprun -n 8 -N 4 true', twoNodes), 'cannot start tasks on 2 nodes'],
+    [pbsTask(ctx, 'aprun -n 1 true : -n 1 true'), 'multiple programs'],
+    [pbsTask(ctx, 'aprun -n 2'), 'no command given'],
   ] as const
   for (const [ran, words] of cases) {
     assert.equal(ran.code, 1)

@@ -37,7 +37,9 @@ t('licences are the limits of the negotiator, and one that it has not is told', 
     licences?.map(({ name, count }) => `${name}:${count}`),
     ['matlab:10', 'nosuch:0', 'ansys:3'],
   )
-  assert.equal(reasons, ["HTCondor's negotiator has no NOSUCH_LIMIT: these licences count 0"])
+  assert.equal(reasons, [
+    'the HTCondor negotiator does not define NOSUCH_LIMIT; these licenses are counted as 0',
+  ])
 })
 
 t('condor_q shows whose job it is', () => {

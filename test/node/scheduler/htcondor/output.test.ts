@@ -115,7 +115,7 @@ t('knows a memory policy of the machines, what had ended before condor_rm, and s
   assert.equal(
     parseJobs(text)?.map(({ phase, reason }) => [phase, reason]),
     [
-      ['lost', 'HTCondor would have started it a second time'],
+      ['lost', 'HTCondor would have restarted the task'],
       ['walltime', ''],
     ],
   )

@@ -274,12 +274,12 @@ t('offers what its default queues give, and names a licence that LSF has not', a
   assert.equal(await offered(0, resources), [
     ['normal'],
     [10, 0],
-    ['LSF has no shared resource nosuch: these licences count 0'],
+    ['LSF has no shared resource nosuch; these licenses are counted as 0'],
   ])
   assert.equal(await offered(255, '', { queue: 'long' }), [
     ['long'],
     [0, 0],
-    ['LSF has no shared resource matlab, nosuch: these licences count 0'],
+    ['LSF has no shared resource matlab, nosuch; these licenses are counted as 0'],
   ])
 })
 

@@ -54,7 +54,7 @@ t('holds an array as a whole, and says so when only a part is meant', async (ctx
   const waiting = { ...submission, tag: 'ef'.repeat(8) }
   assert.accepted(await driver.submit(waiting, never))
   const part = await driver.control(waiting.tag, [1], { kind: 'hold' }, never)
-  assert.match(assert.refused(part, 'unable').words, /only as a whole/)
+  assert.match(assert.refused(part, 'unable').words, /only an entire array/)
 })
 
 driverSuite('driver: openpbs', (ctx) => prepare(ctx, true), { outages: true })

@@ -188,8 +188,8 @@ t('a routing queue gives what the queues behind it give, and none is asked for b
     return [seen.map((one) => [one.name, one.coresTotal, one.coresPerNodeMax]), reasons]
   }
   assert.equal(through('route'), [[['route', 16, 4]], undefined])
-  assert.equal(through('behind'), [[], ["PBS's queue behind takes jobs only from a routing queue"]])
-  assert.equal(through('closed'), [[], ["PBS's queue closed takes no jobs now"]])
+  assert.equal(through('behind'), [[], ['PBS queue behind accepts jobs only from a routing queue']])
+  assert.equal(through('closed'), [[], ['PBS queue closed is not accepting jobs']])
   assert.equal(through('nosuch'), [
     [],
     ['PBS has no queue nosuch; it has workq, big, route, behind, closed'],
@@ -198,7 +198,7 @@ t('a routing queue gives what the queues behind it give, and none is asked for b
     queue.name === 'route' ? { ...queue, routes: ['no'] } : queue,
   )
   assert.equal(pbsCapacity(nodes, empty, 'route').reasons, [
-    "PBS's queue route passes its jobs on to no queue that runs them",
+    'PBS queue route does not route to any usable execution queue',
   ])
 })
 
@@ -441,7 +441,7 @@ t('offers what the default queue gives, and names a licence that the server has 
         { name: 'matlab', count: 4 },
         { name: 'nosuch', count: 0 },
       ],
-      ["PBS's server has no resource nosuch: these licences count 0"],
+      ['the PBS server has no resource nosuch; these licenses are counted as 0'],
     ],
   )
   const torque = async (...extraArguments: readonly string[]): Promise<unknown[]> => {
@@ -455,7 +455,7 @@ t('offers what the default queue gives, and names a licence that the server has 
     )
     return [queues.map(({ name }) => name), reasons]
   }
-  assert.equal(await torque(), [[], ["PBS's queue drain takes no jobs now"]])
+  assert.equal(await torque(), [[], ['PBS queue drain is not accepting jobs']])
   assert.equal(await torque('-q', 'batch'), [['batch'], undefined], 'the arguments name a queue')
 })
 

@@ -71,7 +71,7 @@ runs('ends a command that takes too long, with everything it started', async (ru
   const hasBegun = (): boolean => existsSync(note) && readFileSync(note, 'utf8').endsWith('\n')
   while (!hasBegun() && briefMs < 500_000) {
     const running = run(['sh', '-c', script], { timeoutMs: briefMs })
-    const error = await assert.rejects(running, new RegExp(`no answer in ${briefMs} ms`))
+    const error = await assert.rejects(running, new RegExp(`timed out after ${briefMs} ms`))
     assert.equal(codeOf(error), 'timeout')
     briefMs *= 5
   }
@@ -116,7 +116,7 @@ t('a command of a starter that is gone is unknown and ends; the next has another
   const first = parentOf(pid)
   assert.ok(first !== process.pid)
   process.kill(first, 'SIGKILL')
-  assert.equal(codeOf(await assert.rejects(ended, /starts commands has ended/)), 'unreachable')
+  assert.equal(codeOf(await assert.rejects(ended, /command starter process exited/)), 'unreachable')
   await eventually(() => readProcess(pid) === undefined)
   assert.equal((await starter.run(['true'], { timeoutMs })).code, 0)
 })
@@ -126,7 +126,7 @@ t('lets a command come to its end when it is closed, and is gone then', async (c
   const { pid, ended } = await sleeper(closing.run, ctx)
   const parent = parentOf(pid)
   closing.close()
-  assert.equal(codeOf(await assert.rejects(ended, /waited for any more/)), 'aborted')
+  assert.equal(codeOf(await assert.rejects(ended, /command starter was closed/)), 'aborted')
   assert.ok(readProcess(pid) && readProcess(parent), 'it waits for the command')
   process.kill(pid)
   await eventually(() => readProcess(pid) === undefined && readProcess(parent) === undefined)

@@ -203,21 +203,20 @@ t('says why there is nothing to offer', () => {
     'Slurm has no partition nosuch; it has main, endless, short',
   ])
   assert.equal(reasons(sinfo.replaceAll('*', '')), [
-    'Slurm has no default partition, and the configuration names none;' +
-      ' it has endless, main, short',
+    'Slurm has no default partition, and none is configured;' + ' it has endless, main, short',
   ])
   assert.equal(reasons('', 'main'), [
-    'Slurm has no partition main; it shows no partition that has nodes',
+    'Slurm has no partition main; it reports no partitions with nodes',
   ])
   const line = (node: string, state: string, available: string): string =>
     `${node}|main*|${state}|0/4/0/4|4096|0|1:00:00|(null)|(null)|${available}|UNLIMITED|\n`
   for (const available of ['down', 'drain', 'inact']) {
     const seen = parseNodes(line('n1', 'idle', available))
     assert.equal([seen?.coresTotal, seen?.queues[0]?.coresPerNodeMax], [0, 0], available)
-    assert.match(seen?.reasons[0] ?? '', /Slurm's partition main starts no jobs: its state is/)
+    assert.match(seen?.reasons[0] ?? '', /Slurm partition main is not starting jobs: its state is/)
   }
   assert.equal(reasons(line('n1', 'drained', 'up') + line('n2', 'down*', 'up')), [
-    "no node of Slurm's partition main takes work: n1 is drained, n2 is down*",
+    'no node in Slurm partition main is available: n1 is drained, n2 is down*',
   ])
 })
 
@@ -357,7 +356,10 @@ t('asks the accounting once for all, and takes silence for no answer', async () 
     ['scontrol', 'sacct'],
   )
   assert.equal(asked[1]?.slice(-2), ['--jobs=1001', '--jobs=1004'])
-  await assert.rejects(querySlurmAccounting(shell(''), missing, never), /knows none of 2 jobs/)
+  await assert.rejects(
+    querySlurmAccounting(shell(''), missing, never),
+    /returned none of the 2 requested jobs/,
+  )
 })
 
 t('reads times and measures of the accounting, which may be missing', () => {
