@@ -56,7 +56,7 @@ async function over(site: Site, job: string): Promise<JobSummary> {
 
 export async function arrayFigures(): Promise<Figure[]> {
   if (slurmMissing().length > 0) {
-    console.log(`arrays: left out, Slurm is not installed (${slurmMissing().join(', ')})`)
+    console.log(`arrays: skipped, Slurm is not installed (${slurmMissing().join(', ')})`)
     return []
   }
   const ctx = benchContext()
@@ -95,7 +95,7 @@ export async function arrayFigures(): Promise<Figure[]> {
           budgetCredits: 10 ** 6,
         })
         const { state, note } = await over(home!, job)
-        if (state !== 'done') throw new Error(`the array has ended as ${state}: ${note}`)
+        if (state !== 'done') throw new Error(`the array finished in state ${state}: ${note}`)
       }))
     let round = 0
     const direct = async (): Promise<number> => {
@@ -129,11 +129,11 @@ export async function arrayFigures(): Promise<Figure[]> {
     const pairs = await paired(tasks > 2_000 ? 1 : 2, through, direct)
     const { most, minutes } = queriesPerMinute(log)
     return [
-      rateFigure(`array of ${tasks} to one Slurm`, 'sbatch --array, the same', 'tasks/s', pairs),
+      rateFigure(`array of ${tasks} to one Slurm`, 'sbatch --array', 'tasks/s', pairs),
       {
-        name: 'queries of that Slurm meanwhile, in one minute',
-        ours: `${most} at most`,
-        peerName: 'one for each task',
+        name: 'squeue calls per minute during the array',
+        ours: `at most ${most}`,
+        peerName: 'one per task',
         peer: String(tasks),
         ratio: `over ${minutes} minutes`,
       },

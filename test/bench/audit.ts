@@ -1,5 +1,5 @@
 // The audit of a log of 70,000 signed entries, on all cores: against nothing but as many Ed25519
-// verifications spread over as many threads, and against the verifier in Go on the same files. And
+// verifications spread over as many threads, and against Go verifier on the same files. And
 // its memory, for a log of a hundred thousand entries and one of ten times as many.
 
 import { spawnSync } from 'node:child_process'
@@ -30,7 +30,7 @@ function audit(...directories: readonly string[]): Audited {
   const env = { ...process.env, NODE_COMPILE_CACHE: join(tmpdir(), 'gridnode-bench-compiled') }
   const argv = [auditProgram, ...directories]
   const ran = spawnSync(process.execPath, argv, { encoding: 'utf8', env })
-  if (ran.status !== 0) throw new Error(`the audit ended with ${ran.status}: ${ran.stderr}`)
+  if (ran.status !== 0) throw new Error(`the audit exited with code ${ran.status}: ${ran.stderr}`)
   return JSON.parse(ran.stdout) as Audited
 }
 
@@ -83,15 +83,14 @@ export async function auditFigures(): Promise<Figure[]> {
     if (missing.length === 0) {
       const go = await buildGoVerifier()
       const others = await paired(rounds, rate, async () => rateOf(await timeGoVerifier(go, host)))
-      figures.push(rateFigure(name, 'the verifier in Go, same files', '/s', others))
+      figures.push(rateFigure(name, 'Go verifier, same files', '/s', others))
     } else {
-      console.log(`audit: nothing against Go, it is not installed (${missing.join(', ')})`)
+      console.log(
+        `audit: skipping the comparison with Go, which is not installed (${missing.join(', ')})`,
+      )
     }
     const both = await paired(1, async () => rateOf(audit(host, home)), rate)
-    return [
-      ...figures,
-      rateFigure('audit of two logs that mirror one another', 'one of them', '/s', both),
-    ]
+    return [...figures, rateFigure('audit of two mirrored ledgers', 'one ledger', '/s', both)]
   })
 }
 
@@ -103,9 +102,9 @@ export async function auditMemoryFigures(): Promise<Figure[]> {
   ]
   return [
     {
-      name: `memory of an audit of ${large.entries.toLocaleString('en')} entries`,
+      name: `peak memory of an audit of ${large.entries.toLocaleString('en')} entries`,
       ours: `${large.peakMib} MiB`,
-      peerName: `of ${small.entries.toLocaleString('en')} entries`,
+      peerName: `${small.entries.toLocaleString('en')} entries`,
       peer: `${small.peakMib} MiB`,
       ratio: (small.peakMib / large.peakMib).toFixed(2),
     },

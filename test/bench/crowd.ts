@@ -60,5 +60,5 @@ export async function crowdFigures(): Promise<Figure[]> {
     async () => oneJob(others),
     async () => oneJob(0),
   )
-  return [timeFigure(`one job among ${others} that are held`, 'the same with no others', pairs)]
+  return [timeFigure(`one job among ${others} held jobs`, 'one job alone', pairs)]
 }

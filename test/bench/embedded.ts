@@ -68,7 +68,7 @@ export async function embeddedFigures(): Promise<Figure[]> {
     return [
       rateFigure(
         'tasks of the embedded executor',
-        'one shell that runs true in a loop',
+        'shell loop running true',
         'tasks/s',
         await paired(3, ours, peer),
       ),

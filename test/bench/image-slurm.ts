@@ -22,7 +22,7 @@ import { benchContext } from './submit.ts'
 
 export async function imageSlurmFigures(): Promise<Figure[]> {
   if (slurmMissing().length > 0) {
-    console.log(`image-slurm: left out, Slurm is not installed (${slurmMissing().join(', ')})`)
+    console.log(`image-slurm: skipped, Slurm is not installed (${slurmMissing().join(', ')})`)
     return []
   }
   const ctx = benchContext()
@@ -49,19 +49,19 @@ export async function imageSlurmFigures(): Promise<Figure[]> {
     const ours = await runOnce(federation, join(directory, 'ours'))
     await Promise.all(federation.sites.map((one) => one.stop()))
     console.log(
-      `image-slurm: load average ${load} before, ${loadavg()[0]!.toFixed(1)} after; by ` +
-        `hand ${(byHand.makespanSeconds / idealSeconds).toFixed(2)} times the ideal, ` +
+      `image-slurm: load average ${load} before, ${loadavg()[0]!.toFixed(1)} after; manual ` +
+        `split ${(byHand.makespanSeconds / idealSeconds).toFixed(2)} times the ideal, ` +
         `federated ${(ours.makespanSeconds / idealSeconds).toFixed(2)} times`,
     )
     return [
-      imageFigure('1,500 tasks on Slurms of 64 + 36, first start to last end', {
+      imageFigure('1,500 tasks on Slurm clusters of 64 + 36 slots, makespan', {
         seconds: ours.makespanSeconds,
-        against: 'split by hand',
+        against: 'manual split',
         peer: byHand.makespanSeconds,
       }),
-      imageFigure('the same, from the submission on', {
+      imageFigure('same, from submission to completion', {
         seconds: ours.submitToDoneSeconds,
-        against: 'split by hand, to the last end',
+        against: 'manual split, until the last task finishes',
         peer: byHand.submitToDoneSeconds,
       }),
     ]

@@ -126,7 +126,7 @@ export async function runOnce(
   })
   const stamped = await stampsOf(stamps)
   const { state } = await ended(home, job)
-  if (state !== 'done') throw new Error(`the job has ended as ${state}`)
+  if (state !== 'done') throw new Error(`the job finished in state ${state}`)
   return { ...stamped, submitToDoneSeconds: (Date.now() - begin) / 1_000 }
 }
 
@@ -164,23 +164,23 @@ export async function imageFigures(): Promise<Figure[]> {
     const timed = await runOnce(federation, join(ctx.tmp(), 'stamps'), besideSleep)
     await Promise.all(federation.sites.map((site) => site.stop()))
     console.log(
-      `image: a task needs ${(besideSleep * 1_000).toFixed(1)} ms beside its sleep; ` +
+      `image: overhead per task ${(besideSleep * 1_000).toFixed(1)} ms; ` +
         `load average ${load} before, ${loadavg()[0]!.toFixed(1)} after`,
     )
     return [
-      imageFigure('1,500 tasks on 64 + 36 embedded slots, first start to last end', {
+      imageFigure('1,500 tasks on 64 + 36 embedded slots, makespan', {
         seconds: timed.makespanSeconds,
-        against: 'no less is possible',
+        against: 'optimum',
         peer: idealSeconds,
       }),
-      imageFigure('the same', {
+      imageFigure('same', {
         seconds: timed.makespanSeconds,
-        against: 'split by hand, xargs -P 64 and -P 36',
+        against: 'manual split, xargs -P 64 and -P 36',
         peer: byHand.makespanSeconds,
       }),
-      imageFigure('the same, from the submission to done', {
+      imageFigure('same, from submission to completion', {
         seconds: timed.submitToDoneSeconds,
-        against: 'no less is possible',
+        against: 'optimum',
         peer: idealSeconds,
       }),
     ]
@@ -198,6 +198,6 @@ export function imageFigure(
     ours: `${seconds.toFixed(2)} s`,
     peerName: against,
     peer: `${peer.toFixed(2)} s`,
-    ratio: `${(peer / seconds).toFixed(3)}, theirs is ${(seconds / peer).toFixed(3)} times`,
+    ratio: `${(peer / seconds).toFixed(3)} (${(seconds / peer).toFixed(3)} times the baseline)`,
   }
 }

@@ -155,9 +155,7 @@ export async function ledgerFigures(): Promise<Figure[]> {
       () => rawBatches(join(directory, `raw${round++}`), statements),
     )
     await store.close()
-    return [
-      rateFigure('statements said durably', 'the same bytes, LevelDB, synced alike', '/s', said),
-    ]
+    return [rateFigure('statements committed', 'same bytes in LevelDB, with sync', '/s', said)]
   } finally {
     rmSync(directory, { recursive: true, force: true })
   }

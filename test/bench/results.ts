@@ -95,7 +95,7 @@ function grouped(value: number): string {
 
 export function printFigures(figures: readonly Figure[]): void {
   const rows = [
-    ['what', 'ours', 'against', 'theirs', 'ratio'],
+    ['benchmark', 'gridnode', 'baseline', 'baseline result', 'ratio'],
     ...figures.map((one) => [one.name, one.ours, one.peerName, one.peer, one.ratio]),
   ]
   const widths = rows[0]!.map((_, column) => Math.max(...rows.map((row) => row[column]!.length)))

@@ -24,12 +24,14 @@ const benches: Readonly<Record<string, () => Promise<Figure[]>>> = {
 const named = process.argv.slice(2)
 const unknown = named.filter((name) => !Object.hasOwn(benches, name))
 if (unknown.length > 0) {
-  console.error(`no bench ${unknown.join(', ')}; there are ${Object.keys(benches).join(', ')}`)
+  console.error(
+    `unknown benchmark ${unknown.join(', ')}; available: ${Object.keys(benches).join(', ')}`,
+  )
   process.exit(2)
 }
 const cpu = cpus()[0]?.model ?? 'unknown'
 console.log(`on ${availableParallelism()} cores, ${cpu}, Node ${process.version}`)
-console.log('ratio: above 1 gridnode is faster; medians of paired rounds (range)\n')
+console.log('ratio: median of paired rounds (range); above 1 means that gridnode is faster\n')
 // People run it in the form in which it is installed.
 const root = join(import.meta.dirname, '../..')
 Object.assign(process.env, await buildProgram(root, join(root, '.cache', `program-${process.pid}`)))

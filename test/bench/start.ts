@@ -66,10 +66,10 @@ export async function startFigures(): Promise<Figure[]> {
     }
     return [
       await against('gridnode help', async () => secondsOf([program, 'help'])),
-      await against('gridnode status, no node', async () =>
+      await against('gridnode status, no daemon', async () =>
         secondsOf([program, 'status', '--dir', site]),
       ),
-      await against('a site is up', () => secondsUntilUp([program, 'start', '--dir', site])),
+      await against('daemon startup', () => secondsUntilUp([program, 'start', '--dir', site])),
     ]
   } finally {
     await ctx.end()

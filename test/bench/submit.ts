@@ -59,7 +59,7 @@ function command(argv: readonly string[], env: Readonly<Record<string, string>>)
 
 export async function submitFigures(): Promise<Figure[]> {
   if (slurmMissing().length > 0) {
-    console.log(`submit: left out, Slurm is not installed (${slurmMissing().join(', ')})`)
+    console.log(`submit: skipped, Slurm is not installed (${slurmMissing().join(', ')})`)
     return []
   }
   const ctx = benchContext()

@@ -114,9 +114,9 @@ t('an account of the pool has one owner at a time', async (ctx) => {
 t('who has no account there, or may not go there, is told so', async (ctx) => {
   const home = at(ctx).site('a.example')
   for (const [user, detail] of [
-    ['eve', 'eve of a.example has no account here'],
-    ['nobody-known', 'nobody-known of a.example has no account here'],
-    ['mallory', 'does not let jobs of this user go there'],
+    ['eve', 'eve of a.example has no account at this site'],
+    ['nobody-known', 'nobody-known of a.example has no account at this site'],
+    ['mallory', "export rules do not allow this user's jobs at the site"],
   ] as const) {
     const owner = newUser(user)
     const job = await submit(home, {

@@ -47,7 +47,10 @@ const job = {
 
 t('only the founder sets the policy, only an authority grants', async () => {
   const policy = { witnesses: [...names], quorum: 3, authorities: ['a.example'] }
-  await assert.rejects(home().client.post('/v1/federation/policy', policy), /only a\.example sets/)
+  await assert.rejects(
+    home().client.post('/v1/federation/policy', policy),
+    /only a\.example can set/,
+  )
   const grant = {
     grantee: 'b.example',
     name: 'physics',
@@ -55,9 +58,15 @@ t('only the founder sets the policy, only an authority grants', async () => {
     starts: Date.now() - 1_000,
     until: Date.now() + 3_600_000,
   }
-  await assert.rejects(founder().client.post('/v1/federation/grants', grant), /may not grant/)
+  await assert.rejects(
+    founder().client.post('/v1/federation/grants', grant),
+    /is not authorized to grant/,
+  )
   await founder().client.post('/v1/federation/policy', policy)
-  await assert.rejects(home().client.post('/v1/federation/grants', grant), /may not grant/)
+  await assert.rejects(
+    home().client.post('/v1/federation/grants', grant),
+    /is not authorized to grant/,
+  )
   await founder().client.post('/v1/federation/grants', grant)
   for (const name of names) {
     await eventually(
@@ -97,7 +106,7 @@ t('a job on an allocation runs where its home has no credit; the books hold', as
 
 t('who has no such allocation is told so at once', async () => {
   const options = { allocation: 'chemistry' }
-  await assert.rejects(submit(home(), { ...job, options }), /no allocation chemistry/)
+  await assert.rejects(submit(home(), { ...job, options }), /no active allocation chemistry/)
 })
 
 t('one of four witnesses may be away; without a second one nothing is spent', async () => {
@@ -116,7 +125,7 @@ t('one of four witnesses may be away; without a second one nothing is spent', as
     },
     { what: 'a host declines for want of a proof' },
   )
-  const wanted = 'waits for witnesses: 1 of 2 have signed; away: c.example, d.example'
+  const wanted = 'waiting for witnesses: 1 of 2 have signed; unreachable: c.example, d.example'
   await untilJob(home(), id, ({ note }) => note === wanted)
   assert.equal((await view(home())).grants[0]?.spent, before, 'nothing is spent')
   assert.equal((await jobOf(home(), id)).tasks.done, 0)
@@ -144,7 +153,7 @@ t('people of two homes spend a project of a third site, and go on while that is 
   }
   await Promise.all([spend('b.example', 'ada'), spend('c.example', 'cat')])
   const eves = { ...job, user: newUser('eve'), options: { project: 'climate' } }
-  await assert.rejects(submit(home(), eves), /eve does not belong to climate/)
+  await assert.rejects(submit(home(), eves), /eve is not a member of project climate/)
   const { grants } = await view(home())
   const slices = grants.filter(({ name }) => name === 'climate')
   assert.equal(slices.map(({ grantee }) => grantee).toSorted(), ['b.example', 'c.example'])

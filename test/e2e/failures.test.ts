@@ -121,8 +121,7 @@ t('a peer silent in the auction is silent there, then late, and keeps no slot', 
   // After 20 s of silence the link is given up, and with it what the peer had still to say.
   await eventually(
     async () =>
-      (await rowsOf(job)).get('c')?.verdict === 'late' ||
-      home().log().includes('the peer was silent for'),
+      (await rowsOf(job)).get('c')?.verdict === 'late' || home().log().includes('the peer missed'),
   )
   const detail = await ended(home(), job)
   assert.equal([detail.state, detail.sites], ['done', ['b.example']])
@@ -173,7 +172,7 @@ t('a promised output that is not there fails the task by name, the rest comes ba
   })
   const detail = await ended(home(), job)
   assert.equal(detail.state, 'failed')
-  assert.match(detail.note, /promised outputs are not there: .*out\/two/)
+  assert.match(detail.note, /missing output files: .*out\/two/)
   assert.match(detail.note, /log\/\*/)
   assert.equal(String(await resultBytes(home(), job, 'out/one')), 'x\n')
 })
@@ -189,7 +188,7 @@ t('a host whose spool is full refuses with that reason, and the job goes elsewhe
   assert.equal([detail.state, detail.sites], ['done', ['c.example']])
   const row = (await rowsOf(job)).get('d')!
   assert.equal([row.verdict, row.reason], ['refused', 'spool'])
-  assert.match(row.detail ?? '', /the inputs take 3/)
+  assert.match(row.detail ?? '', /the inputs require 3/)
 })
 
 t.slow('a host that finds its spool full only when it stages gives the task back', async (ctx) => {
@@ -209,7 +208,7 @@ t.slow('a host that finds its spool full only when it stages gives the task back
 t('a home whose spool is full takes no job and keeps nothing of it', async () => {
   const { note, upload } = await prepare({ script: trivial, inputs: [inputOf(30)] })
   await assert.rejects(upload(home()), /spool/)
-  await assert.rejects(home().client.post('/v1/jobs', note), /not here|missing/)
+  await assert.rejects(home().client.post('/v1/jobs', note), /missing/)
   const jobs = await home().client.get<JobSummary[]>('/v1/jobs', { state: 'open' })
   assert.equal(jobs, [])
 })
@@ -309,7 +308,7 @@ echo "$GRIDNODE_TASK_ID" >>${side}; until [ -e ${gate} ]; do sleep 0.1; done\n`,
 t('a second start on the same directory is refused and changes nothing', async () => {
   const second = home().launch()
   assert.equal(await second.ended, 1)
-  assert.match(second.output(), /a node runs on .*a\.example already: process \d+/)
+  assert.match(second.output(), /a daemon is already running on .*a\.example: process \d+/)
   assert.equal((await home().client.get<NodeInfo>('/v1/info')).pid, home().pid())
 })
 
@@ -326,7 +325,7 @@ t('requests that make no sense are refused and change nothing', async () => {
   await assert.rejects(client.post('/v1/credit', { site: 'nobody', limit: '1' }), /./)
   await assert.rejects(client.put(`/v1/chunks/${'00'.repeat(32)}`, Buffer.from('x')), /./)
   await assert.rejects(client.get('/v1/jobs/../../etc/passwd'), /./)
-  await assert.rejects(client.get('/v1/jobs/ffffffffffff'), /no job/)
+  await assert.rejects(client.get('/v1/jobs/ffffffffffff'), /job f{12} not found/)
   await assert.rejects(client.get('/v1/offers', { where: 'cores_total >' }), /character/)
   assert.equal(await askedEntriesOf(home()), before)
   assert.equal(await client.get<JobSummary[]>('/v1/jobs', { state: 'open' }), [])

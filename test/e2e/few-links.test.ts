@@ -48,7 +48,9 @@ function linksMade(at: Site, letter: string): number {
   return at
     .log()
     .split('\n')
-    .filter((line) => line.includes('linked to a site') && line.includes(site(letter).name)).length
+    .filter(
+      (line) => line.includes('link to a site established') && line.includes(site(letter).name),
+    ).length
 }
 
 t('[LINK-1] each stays linked to its neighbours, and to nobody else', async () => {

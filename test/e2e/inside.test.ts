@@ -108,13 +108,13 @@ t('nobody but the owner is let in, and told no more than that there is no such j
     const at = words[0] === 'peek' ? site('a') : site('c')
     const ran = await gridnode(at, words, { user: 'eve' })
     assert.notEqual(ran.code, 0)
-    assert.match(ran.err, /no job/)
+    assert.match(ran.err, /no job of yours|job \w+ not found/)
   }
   assert.equal((await gridnode(site('c'), ['exec', job, '--', 'touch', 'go'])).code, 0)
   await ended(site('a'), job)
   const late = await gridnode(site('c'), ['exec', job, '--', 'true'])
   assert.notEqual(late.code, 0)
-  assert.match(late.err, /does not run now/)
+  assert.match(late.err, /is not running/)
 })
 
 t('a process that is let in ends with the task', async () => {

@@ -60,8 +60,8 @@ const states = ({ taskRows }: JobDetail): TaskRow['state'][] => taskRows.map(({ 
 t('a job is held, seen, altered and released from a third node', async () => {
   const script = 'echo "$GRIDNODE_SITE"; mkdir -p made/empty'
   const job = await submit(script, '--out', 'made', '--hold', '--sites', 'b.example')
-  assert.match(await done(site('c'), 'status', job.slice(0, 6)), 'held: its owner may release it')
-  assert.match(await done(site('c'), 'why', `${job}@a.example`), 'there was no auction')
+  assert.match(await done(site('c'), 'status', job.slice(0, 6)), 'held until released by its owner')
+  assert.match(await done(site('c'), 'why', `${job}@a.example`), 'no auction was held')
   await done(site('c'), 'alter', '--rename', 'other', '--walltime', '10m', job)
   assert.match(await done(site('c'), 'status', '--home', 'a.example'), 'other')
   await done(site('c'), 'release', job)
@@ -93,18 +93,16 @@ t('a host sees whose jobs run there, and ends one with a reason that its owner r
   assert.match(listed, new RegExp(`^a\\.example +ada +${job} +long +1 +0 +1 `, 'm'))
   assert.match(
     await done(site('b'), 'guests', 'end', job.slice(0, 6), '--reason', 'new disks'),
-    `1 task of job ${job} of ada at a.example is being ended`,
+    `1 task of job ${job} of ada at a.example is being cancelled`,
   )
-  const words = 'ended by the administrator of b.example: new disks'
+  const words = 'cancelled by the administrator of b.example: new disks'
   await untilJob(home(), job, ({ givenBack }) => givenBack?.[0]?.words === words)
   for (const command of ['status', 'why']) {
     const text = (await done(home(), command, job)).replaceAll(/\s+/g, ' ')
     assert.match(text, words)
   }
   // The home may offer it once more, and is refused.
-  await eventually(
-    async () => (await done(site('b'), 'guests')) === 'no jobs of other sites are here\n',
-  )
+  await eventually(async () => (await done(site('b'), 'guests')) === 'no guest jobs\n')
   assert.equal((await gridnode(home(), ['cancel', job])).code, 0)
   assert.equal((await ended(home(), job)).state, 'cancelled')
 })
@@ -135,16 +133,19 @@ t('[LATE-2] what no site can do in time is refused, or ends as soon as that is c
   const long = ['submit', '--walltime', '1h', '--deadline', 'now+30minutes', '--', 'true']
   const refused = await gridnode(home(), long)
   assert.equal(refused.code, 1)
-  assert.match(refused.err.replaceAll(/\s+/g, ' '), /the fastest site needs 1h for that, and .* in/)
+  assert.match(
+    refused.err.replaceAll(/\s+/g, ' '),
+    /needs 1h at the fastest site, but the deadline .* is in/,
+  )
   // A slow machine needs more time to spare, to hand the job in and to hear the bid.
   let last = await endedWithSpare(6)
   for (const seconds of [24, 96]) {
-    if (!last?.note.includes('which bid')) last = await endedWithSpare(seconds)
+    if (!last?.note.includes('the earliest bid')) last = await endedWithSpare(seconds)
   }
   assert.ok(last)
   const { state, note, deadlineEpochMs = 0, endedEpochMs = 0 } = last
   assert.equal(state, 'expired')
-  assert.match(note, /^cannot be done by .*: b\.example, which bid the soonest, needs /)
+  assert.match(note, /^cannot finish by .*: the earliest bid, from b\.example, is .* too late/)
   assert.ok(endedEpochMs < deadlineEpochMs, 'before its deadline')
   assert.equal((await gridnode(home(), ['cancel', others])).code, 0)
   await ended(home(), others)
@@ -169,7 +170,7 @@ t.slow('an operator whom the home names acts from another site, and is recorded'
   assert.equal(owner.code, 1, 'not without saying so')
   const released = await gridnode(site('c'), ['release', '--operator', job], 'eve')
   assert.equal([released.code, released.err], [0, ''])
-  assert.match(await done(site('b'), 'status', job), /release by the operator eve/)
+  assert.match(await done(site('b'), 'status', job), /release by operator eve/)
   assert.equal((await gridnode(site('b'), ['cancel', '--operator', job], 'eve')).code, 0)
   assert.equal((await ended(home(), job)).state, 'cancelled')
 
@@ -266,10 +267,13 @@ t('a job waits for one that ran elsewhere, and ends when that can never be', asy
   const bad = await submit('exit 9', '--sites', 'c.example', '--hold')
   const child = await submit('echo child', '--after', `afterok:${parent}`)
   const orphan = await submit('echo orphan', '--after', `afterok:${bad}`)
-  assert.match((await jobOf(home(), child)).note, `waits for job ${parent} to be done`)
+  assert.match((await jobOf(home(), child)).note, `waits for job ${parent} to succeed`)
   await done(home(), 'release', parent, bad)
   assert.equal((await ended(home(), child)).state, 'done')
   const last = await ended(home(), orphan)
   assert.equal(last.state, 'cancelled')
-  assert.match(last.note, `afterok job ${bad} can never be: it ended failed`)
+  assert.match(
+    last.note,
+    `dependency afterok:${bad} can never be satisfied: the job's final state is failed`,
+  )
 })

@@ -329,7 +329,7 @@ t('a user of another site gets no contents, and is told how to claim a key', (ct
   const errorOf = (verb: string, word: string): string =>
     spawnSync(other.program, [verb, '--dir', other.directory, word], { env, encoding: 'utf8' })
       .stderr
-  assert.match(errorOf('logs', `${job}@${home}`), 'that you may ask for')
+  assert.match(errorOf('logs', `${job}@${home}`), 'not found, or not accessible to you')
   assert.match(errorOf('account', `@${home}`), 'gridnode account claim @a.example --ssh FILE')
 })
 

@@ -77,7 +77,7 @@ t('a host refuses a project until it gives the authority credit, then invoices i
   assert.match(await run('c', 'balance'), /ALLOCATIONS OF.*\na\.example /)
   assert.match(
     await run('c', `invoice a.example -p ${month} --allocations`),
-    /-A[^]*what c\.example ran for allocations of a\.example/,
+    /-A[^]*work run by c\.example for allocations of a\.example/,
   )
   const amount = decimalCredits(BigInt(spent))
   await run('c', `ledger settle a.example ${amount} --allocations --reference bank-17`)
@@ -95,7 +95,7 @@ t('a block is listed until it is removed', async () => {
   await run('c', 'guests block eve@b.example --reason mining')
   assert.match(await run('c', 'guests blocked'), /^eve@b\.example .* mining$/m)
   await run('c', 'guests unblock eve@b.example')
-  assert.equal(await run('c', 'guests blocked'), 'nobody is blocked\n')
+  assert.equal(await run('c', 'guests blocked'), 'no sites or users are blocked\n')
 })
 
 t('[GRANT-3] a restored home spends a new slice although a member has left', async () => {

@@ -80,11 +80,11 @@ t('receipts, documents, a light audit and a snapshot of a job that was paid', as
   assert.equal([own.code, own.err], [0, ''])
   assert.match(own.out, new RegExp(`entry ${hold.siteIndex} of b\\.example`))
   const both = await check('--ledger', file('log-a.example'), '--ledger', file('log-b.example'))
-  assert.match(both.out, /that head is one of its ledger/)
+  assert.match(both.out, /the head is consistent with the site's exported ledger/)
   writeFileSync(file('hold.proof.entry'), hold.note.replace('"tasks":1', '"tasks":2'))
   const changed = await check('--ledger', file('log-a.example'))
   assert.equal(changed.code, 1)
-  assert.match(changed.out, /no receipt/)
+  assert.match(changed.out, /invalid receipt/)
 
   const answers: DocumentsResponse[] = []
   for (const site of [a, b]) {
@@ -104,7 +104,7 @@ t('receipts, documents, a light audit and a snapshot of a job that was paid', as
     file('log-b.example'),
   )
   assert.equal([verified.code, verified.err], [0, ''], verified.out)
-  assert.match(verified.out, /5 documents given, 4 commitments opened/)
+  assert.match(verified.out, /5 documents supplied, 4 commitments opened/)
 
   const light = await gridnode('audit', '--light', '--json', '--dir', a.directory, b.name)
   const report = JSON.parse(light.out) as LightReport
@@ -166,7 +166,7 @@ t('a running site drops its first entries; what is left verifies, and goes on', 
   assert.ok(!existsSync(file('left/tile/entries/000')))
   const left = await gridnode('verify', file('left'))
   assert.equal([left.code, left.err], [0, ''])
-  assert.match(left.out, /verifies from entry \d+ on/)
+  assert.match(left.out, /is verified from entry \d+ onward/)
   assert.equal((await atA('export', file('one'))).code, 0)
   const whole = await gridnode('verify', file('one'), file('left'))
   assert.equal(whole.code, 0, whole.out)

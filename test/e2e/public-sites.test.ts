@@ -75,6 +75,6 @@ t('both restart, one with a clock that is two hours behind, and meet again', asy
     /^its clock is \S+ behind/.test((await rowOf(a, b.name)).trouble ?? ''),
   )
   for (const site of [a, b]) {
-    await eventually(() => site.log().includes('the clock of a site and ours differ'))
+    await eventually(() => site.log().includes('the clock of a site differs from the local clock'))
   }
 })

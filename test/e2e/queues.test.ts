@@ -60,16 +60,16 @@ t('queues that are added while the node runs bind its users at once', async (ctx
   assert.equal(restart, [])
   await assert.rejects(
     submit(home(), { script: nap, options: { queue: 'lost' } as never }),
-    /no queue lost; it has normal, small/,
+    /queue lost does not exist at this site; available queues: normal, small/,
   )
   await assert.rejects(
     submit(home(), { script: nap, options: { queue: 'small' } as never }),
-    /tester may not use queue small/,
+    /tester has no access to queue small/,
   )
   const ada = newUser('ada')
   await assert.rejects(
     submit(home(), { script: nap, tasks: '1-3', user: ada, options: { queue: 'small' } as never }),
-    /at most 2 tasks/,
+    /limits a job to 2 tasks/,
   )
   const gate = join(ctx.tmp(), 'gate')
   const script = `#!/bin/sh\nuntil [ -e ${gate} ]; do sleep 0.1; done\n`
@@ -94,7 +94,7 @@ t('a config with a fault is refused with its line, and nothing changes', async (
   const path = configPath(home())
   const good = readFileSync(path, 'utf8')
   writeFileSync(path, good.replace('tasks_per_user = 1', 'tasks_per_user = "many"'))
-  await assert.rejects(reload(home()), /queue\.normal\.tasks_per_user: expected a whole number/)
+  await assert.rejects(reload(home()), /queue\.normal\.tasks_per_user: expected an integer/)
   writeFileSync(path, `${good}\n[queue.night]\nhours = ["someday"]\n`)
   await assert.rejects(reload(home()), /hours: expected days and hours/)
   writeFileSync(path, good.replace(/^listen = .*$/m, 'listen = ["/ip4/127.0.0.1/tcp/1"]'))

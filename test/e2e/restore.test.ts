@@ -143,7 +143,7 @@ t('an older database is refused, recovered, and its site is paid again', async (
   assert.match(refused.output(), /restored from a backup[^]*gridnode ledger recover/)
   const recovered = await gridnode('ledger', 'recover', '--dir', host().directory)
   assert.equal(recovered.code, 0, recovered.err)
-  assert.match(recovered.out, /b\.example is in epoch 2 now/)
+  assert.match(recovered.out, /b\.example is now in epoch 2/)
   await host().start()
   await together()
   await eventually(async () => (await balance(host())) === owed, {
@@ -170,7 +170,7 @@ t('a lost database is built again from the export of the peer', async () => {
     host().directory,
   )
   assert.equal(recovered.code, 0, recovered.err)
-  assert.match(recovered.out, /in epoch 3 now/)
+  assert.match(recovered.out, /now in epoch 3/)
   await host().start()
   await together()
   await eventually(async () => (await balance(host())) === owed, { what: 'the balance is back' })
@@ -203,7 +203,7 @@ t.slow('a copy that was made while the site ran comes up at another place', asyn
   const copied = await gridnode('backup', copy, '--dir', host().directory)
   assert.equal([copied.code, copied.err], [0, ''])
   const again = await gridnode('backup', copy, '--dir', host().directory)
-  assert.match(again.err, /there is something in .*copy already/)
+  assert.match(again.err, /copy is not empty/)
   await work
   // The copy lacks at least this.
   await paidWork()
@@ -218,8 +218,10 @@ t.slow('a copy that was made while the site ran comes up at another place', asyn
   cpSync(join(host().directory, 'keys', 'root.key'), join(moved, 'keys', 'root.key'))
   const recovered = await gridnode('ledger', 'recover', '--dir', moved)
   assert.equal(recovered.code, 0, recovered.err)
-  assert.match(recovered.out, /comes back from the peers once the site runs\s+\(a\.example\)/)
+  assert.match(recovered.out, /retrieved\s+from\s+the\s+peers\s+\(a\.example\)\s+once/)
   await site.start()
   await eventually(async () => (await balance(site)) === owed, { what: 'the balance is back' })
-  await eventually(() => /asks other sites for what its ledger lacks.*a\.example/.test(site.log()))
+  await eventually(() =>
+    /requesting missing ledger entries from other sites.*a\.example/.test(site.log()),
+  )
 })

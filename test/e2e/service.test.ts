@@ -79,17 +79,15 @@ t('start --wait ends when it is up; systemd is told; SIGHUP reads the config', a
     existsSync(`${socket}.told`) ? readFileSync(`${socket}.told`, 'utf8') : ''
   await eventually(() => told().startsWith(`${socket}\nREADY=1\nSTATUS=site a.example is up`))
   await eventually(() =>
-    told().includes(
-      '\nREADY=1\nWATCHDOG=1\nSTATUS=0 of 0 other sites can be reached, all is well\n',
-    ),
+    told().includes('\nREADY=1\nWATCHDOG=1\nSTATUS=0 of 0 other sites reachable, healthy\n'),
   )
   const logHas = (text: string): Promise<unknown> =>
     eventually(() => run(['version']).log.includes(text))
   process.kill(pid, 'SIGHUP')
-  await logHas('"the config was read again","live":[],"restart":[]')
+  await logHas('"config reloaded","live":[],"restart":[]')
   appendFileSync(join(directory, 'gridnode.toml'), '\nnot toml\n')
   process.kill(pid, 'SIGHUP')
-  await logHas('the config has a fault; the old one goes on')
+  await logHas('invalid config; the previous config remains in effect')
   process.kill(pid, 'SIGTERM')
   await eventually(() => !existsSync(`/proc/${pid}`))
   // What it told before may arrive after it.
@@ -129,7 +127,7 @@ t('a port that is taken is told before the database is opened', async (ctx) => {
   const before = existsSync(join(directory, 'spool'))
   const started = run(['start', '--wait'])
   assert.equal(started.code, 1)
-  assert.match(started.log, /could not listen on .* \(EADDRINUSE\); is another program there/)
-  assert.match(started.log, /the site did not start; the lines above say why/)
+  assert.match(started.log, /cannot listen on .* \(EADDRINUSE\); check that the port is free/)
+  assert.match(started.log, /the daemon failed to start; see the messages above/)
   assert.equal(existsSync(join(directory, 'spool')), before)
 })

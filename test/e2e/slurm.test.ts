@@ -172,10 +172,10 @@ t('a controller that is away for a while ends no job and takes no new one', asyn
   })
   await untilJob(home(), job, ({ tasks }) => tasks.running === 1)
   await cluster.stopController()
-  await eventually(() => host().log().includes('the scheduler does not answer'))
+  await eventually(() => host().log().includes('the scheduler is not responding'))
   assert.equal((await jobOf(home(), job)).state, 'active')
   const other = await submit(home(), { script: '#!/bin/sh\ntrue\n', ...there })
-  await untilJob(home(), other, ({ note }) => note.includes('no site can run it now'))
+  await untilJob(home(), other, ({ note }) => note.includes('no site can run the job now'))
   await eventually(async () =>
     (await whyOf(home(), other)).rounds.some(({ rows }) =>
       rows.some(

@@ -129,13 +129,13 @@ t('the first command proves a key by the login, and nobody takes another name', 
   for (const { home } of accounts) writeFileSync(join(home, 'job.sh'), script)
   const first = as(own, ['submit', 'job.sh'])
   assert.equal(first.code, 0, first.err)
-  assert.match(first.err, `your key is known at a.example as ${ada}'s from now on\n`)
+  assert.match(first.err, `your key is now registered at a.example for user ${ada}\n`)
   const again = as(own, ['submit', 'job.sh'])
-  assert.equal([again.code, again.err.includes('is known at')], [0, false])
+  assert.equal([again.code, again.err.includes('is now registered at')], [0, false])
 
   const taken = as(other, ['submit', 'job.sh'], { GRIDNODE_USER: ada })
   assert.equal(taken.code, 1)
-  assert.match(taken.err, `you say that you are ${ada}, and this account is ${eve}: unset`)
+  assert.match(taken.err, `the user name is ${ada}, but this account is ${eve}; unset`)
 })
 
 t('all keys of a person control the same jobs; one that was taken back controls none', () => {
@@ -151,7 +151,11 @@ t('all keys of a person control the same jobs; one that was taken back controls 
   }
   assert.equal(account(second).keys.length, 2)
   const stranger = as(other, ['release', id])
-  assert.equal([stranger.code, /no job|belongs to/.test(stranger.err)], [1, true], stranger.err)
+  assert.equal(
+    [stranger.code, /no job of yours|job \w+ not found|belongs to/.test(stranger.err)],
+    [1, true],
+    stranger.err,
+  )
   assert.equal(as(own, ['release', id], second).code, 0)
 
   const first = account().keys.find(({ key }) => !readKeyOf(second.GRIDNODE_USER_KEY, key))!
@@ -159,7 +163,7 @@ t('all keys of a person control the same jobs; one that was taken back controls 
   assert.equal(removed.code, 0, removed.err)
   const old = as(own, ['submit', 'job.sh'])
   assert.equal(old.code, 1)
-  assert.match(old.err, 'was taken back')
+  assert.match(old.err, 'was revoked')
 })
 
 /** Whether the private key in that file is the one of a public key. */
@@ -167,19 +171,19 @@ function readKeyOf(path: string, key: string): boolean {
   const ran = as(accounts[0]!, ['account', '--json'], { GRIDNODE_USER_KEY: path })
   const own = as(accounts[0]!, ['account'], { GRIDNODE_USER_KEY: path }).out
   assert.equal(ran.code, 0)
-  return new RegExp(`^${key.slice(0, 8)} .*this one`, 'm').test(own)
+  return new RegExp(`^${key.slice(0, 8)} .*current key`, 'm').test(own)
 }
 
 t('a person sees what is left, and only its people name a project', () => {
   const [, other] = accounts as [Account, Account]
   const own = { ...accounts[0]!, env: { GRIDNODE_USER_KEY: join(accounts[0]!.home, 'second.key') } }
   const shown = as(own, ['account'], own.env)
-  assert.match(shown.out, /own +100\.00 a month +0\.00 +0\.00 +100\.00 .* jobs wait\n/)
-  assert.match(shown.out, /physics +5000\.00 a quarter .* jobs go last\n/)
+  assert.match(shown.out, /personal +100\.00\/month +0\.00 +0\.00 +100\.00 .* jobs wait\n/)
+  assert.match(shown.out, /physics +5000\.00\/quarter .* low priority\n/)
   const job = as(own, ['submit', '--project', 'physics', 'job.sh'], own.env)
   assert.match(job.out, /physics has 5500\.00 left until/)
   const refused = as(other, ['submit', '--project', 'physics', 'job.sh'])
-  assert.match(refused.err, `${eve} does not belong to physics`)
+  assert.match(refused.err, `${eve} is not a member of project physics`)
 })
 
 t('a file that another could have written proves nothing', async () => {
@@ -192,23 +196,23 @@ t('a file that another could have written proves nothing', async () => {
       writeFileSync(path, 'x')
       chmodSync(path, 0o666)
     },
-    'another name beside this': (path) => {
+    'several hard links': (path) => {
       writeFileSync(plain, 'x')
       linkSync(plain, path)
     },
-    'got a link': (path) => symlinkSync(plain, path),
-    'something else': (path) => mkdirSync(path),
-    'the file': (path) => writeFileSync(path, 'x'),
+    'got a symbolic link': (path) => symlinkSync(plain, path),
+    'another file type': (path) => mkdirSync(path),
+    'invalid proof file': (path) => writeFileSync(path, 'x'),
   }
   for (const [why, write] of Object.entries(tries)) {
     const { nonce } = await site.client.post<{ nonce: string }>('/v1/people/nonce', {})
     const path = join(folder, nonce)
     write(path)
-    if (why !== 'got a link') chownSync(path, uid, uid)
+    if (why !== 'got a symbolic link') chownSync(path, uid, uid)
     const refused = await site.client.post('/v1/people', { nonce }).then(() => 'taken', String)
     assert.match(refused, new RegExp(why))
     const again = await site.client.post('/v1/people', { nonce }).then(() => 'taken', String)
-    assert.match(again, 'expected a nonce of this minute')
+    assert.match(again, 'the nonce is unknown or has expired')
   }
 })
 
@@ -221,14 +225,14 @@ t('an SSH key that the site knows vouches for a key from elsewhere', () => {
   const uid = Number(spawnSync('id', ['-u', own.name], { encoding: 'utf8' }).stdout)
   chownSync(key, uid, uid)
   const refused = as(own, ['account', 'keys', 'add', key])
-  assert.match(refused.err, 'is the private half')
+  assert.match(refused.err, 'is a private key')
   const added = as(own, ['account', 'keys', 'add', `${key}.pub`])
   assert.equal(added.code, 0, added.err)
   assert.match(added.out, /SSH key .*eve@laptop/)
   const elsewhere = { GRIDNODE_USER_KEY: join(own.home, 'laptop.key') }
   const claimed = as(own, ['account', 'claim', '@a.example', '--ssh', key], elsewhere)
   assert.equal(claimed.code, 0, claimed.err)
-  assert.match(claimed.out, /ssh .*this one/)
+  assert.match(claimed.out, /ssh .*current key/)
   assert.equal(as(own, ['submit', 'job.sh'], elsewhere).code, 0)
   assert.ok(readFileSync(`${key}.pub`, 'utf8').includes('ssh-ed25519'))
 })
@@ -239,7 +243,7 @@ t('the administrator sees who is known, and forgets a name', async () => {
   assert.match(people.out, new RegExp(`^${ada} `, 'm'))
   assert.match(as(own, ['people']).err, /administrator/)
   const project = as({ name: 'root', home: own.home }, ['project', 'physics'])
-  assert.match(project.out, /^physics +5000\.00 a quarter /m)
+  assert.match(project.out, /^physics +5000\.00\/quarter /m)
   assert.match(project.out, new RegExp(`^${ada} +0\\.00$`, 'm'))
   const forgotten = as({ name: 'root', home: own.home }, ['people', 'forget', ada])
   assert.equal(forgotten.code, 0, forgotten.err)

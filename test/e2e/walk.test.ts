@@ -101,7 +101,7 @@ t('why: every site has its bid or its reason', async () => {
   assert.equal([...rows.keys()].toSorted(), ['a.example', 'b.example', 'c.example'])
   const { verdict, reason, detail } = rows.get('a.example')!
   assert.equal([verdict, reason], ['unfit', 'cores'])
-  assert.match(detail ?? '', /wants 2 cores, the site has at most 1/)
+  assert.match(detail ?? '', /requests 2 cores, but the site has at most 1/)
   const bids = ['b.example', 'c.example'].map((site) => rows.get(site)!)
   for (const bid of bids) assert.equal([bid.verdict, bid.slots], ['bid', 1])
   assert.equal(
@@ -127,12 +127,9 @@ t('a job that is to stay at home runs at home and owes nothing', async () => {
 
 t('a job that nobody can run says why, waits, and can be cancelled', async () => {
   const job = await submit(a(), { script: '#!/bin/sh\ntrue\n', cores: 64 })
-  const waiting = await untilJob(a(), job, ({ note }) => note.includes('no site can run it now'))
+  const waiting = await untilJob(a(), job, ({ note }) => note.includes('no eligible site'))
   assert.equal(waiting.state, 'waiting')
-  assert.match(
-    waiting.note,
-    /no site can run it now: it needs \d+ cores; the largest site has \d+$/,
-  )
+  assert.match(waiting.note, /no eligible site: the job needs \d+ cores; the largest site has \d+$/)
   const [round] = (await whyOf(a(), job)).rounds
   assert.equal(
     round!.rows.map(({ verdict, reason }) => [verdict, reason]),
@@ -155,7 +152,7 @@ t('a job that nobody can run expires when its patience is over', async () => {
   })
   const detail = await ended(a(), job)
   assert.equal(detail.state, 'expired')
-  assert.match(detail.note, /nothing could be placed for 1 s.*requires what no site has/)
+  assert.match(detail.note, /no task could be placed for 1 s.*has a requirement that no site meets/)
 })
 
 t('the output of a running task is seen as it appears', async (ctx) => {

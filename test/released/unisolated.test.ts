@@ -30,7 +30,7 @@ for (const version of released.slice(-1)) {
     const submit = async (site: Site): Promise<string> =>
       (await out(site, 'submit', '--quiet', '-t', '2m', '--sites', today.name, '--', 'true')).trim()
     const refused = await submit(earlier)
-    const reason = /takes no guest jobs/
+    const reason = /accepts no guest jobs/
     await eventually(async () => reason.test(await out(earlier, 'why', refused)))
     assert.match(await out(today, 'bids'), reason)
     assert.match(await out(today, 'health'), reason)

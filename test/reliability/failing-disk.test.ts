@@ -55,7 +55,7 @@ function lastLimit(said: readonly LedgerEntryRow[]): unknown {
 
 const faults = [
   { call: 'fdatasync', error: 'EIO', told: /writing to the database .*Input\/output error/ },
-  { call: 'write', error: 'ENOSPC', told: /the disk is full; make room and start again/ },
+  { call: 'write', error: 'ENOSPC', told: /the disk is full; free some space and restart/ },
 ] as const
 
 for (const { call, error, told } of faults) {
@@ -75,7 +75,7 @@ for (const { call, error, told } of faults) {
       ['rejected', 'rejected', 'rejected'],
     )
     await eventually(() => !a.running(), { what: 'the node has stopped' })
-    assert.match(a.log(), /the node cannot go on; start it again when this is mended/)
+    assert.match(a.log(), /the daemon cannot continue; fix the error and restart it/)
     assert.match(a.log(), told)
     assert.equal(await saidBy(a.name, b), before, 'the other site was told nothing')
 

@@ -211,7 +211,7 @@ for (const counted of [true, false]) {
 /** What a person is told names a file or directory and what to do. */
 function demandClear(what: string, { code, message }: Said): void {
   assert.ok(code === 'QUARANTINE' || code === 'CORRUPT', `${what}: ${code}: ${message}`)
-  assert.match(message, /damaged|missing|has lost|only \d+|others/)
+  assert.match(message, /damaged|missing|has lost|only \d+|published/)
 }
 
 t('an older copy of the database stays closed, by its mark or by its count', async (ctx) => {
@@ -225,7 +225,7 @@ t('an older copy of the database stays closed, by its mark or by its count', asy
     if (without !== '') rmSync(join(directory, without))
     const ending = await tryDamage(directory, told, scratch)
     assert.ok(ending.kind === 'closed' && ending.error.code === 'QUARANTINE')
-    assert.match(ending.error.message, /put that back/)
+    assert.match(ending.error.message, /Restore the newest copy of db/)
     // Nothing was changed by the attempt: with the newest copy it goes on.
     rmSync(join(directory, 'db'), { recursive: true })
     cpSync(join(source, 'db'), join(directory, 'db'), { recursive: true })
