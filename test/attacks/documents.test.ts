@@ -94,7 +94,7 @@ t('E1: two heads of one size with two roots', () => {
   const { home, third } = three()
   const [one, two] = [shownLog(logOf(home), ['a', 'b']), shownLog(logOf(home), ['a', 'c'])]
   const what = proves(third, { kind: 'fork_head', first: one.head, second: two.head }, home)
-  assert.match(what, /two heads of its log with 2 entries/)
+  assert.match(what, /two different heads of its log with 2 entries/)
 })
 
 t('E1: heads of two sizes, one head twice, heads of two logs prove nothing', () => {
@@ -102,12 +102,12 @@ t('E1: heads of two sizes, one head twice, heads of two logs prove nothing', () 
   const one = shownLog(logOf(home), ['a', 'b'])
   const fork = (second: string): Evidence => ({ kind: 'fork_head', first: one.head, second })
   const longer = shownLog(logOf(home), ['x', 'y', 'z'])
-  provesNothing(third, fork(longer.head), 'proves_nothing', /two sizes/)
-  provesNothing(third, fork(one.head), 'proves_nothing', /same head/)
+  provesNothing(third, fork(longer.head), 'proves_nothing', /different sizes/)
+  provesNothing(third, fork(one.head), 'proves_nothing', /heads are identical/)
   const cosigned = `${one.head}— third.example/gridnode/w1 AAAAAAAA\n`
-  provesNothing(third, fork(cosigned), 'proves_nothing', /same head/)
+  provesNothing(third, fork(cosigned), 'proves_nothing', /heads are identical/)
   const other = shownLog(logOf(host), ['a', 'c'])
-  provesNothing(third, fork(other.head), 'proves_nothing', /two logs/)
+  provesNothing(third, fork(other.head), 'proves_nothing', /different logs/)
 })
 
 t('E1: a head that another key signed, of an epoch or federation that is not known', () => {
@@ -135,7 +135,7 @@ t('E2: two entries at one place, under heads of two sizes', () => {
     },
     home,
   )
-  assert.match(what, /two different entries number 1/)
+  assert.match(what, /two different entries at index 1/)
 })
 
 t('E2: the same leaf twice is a false accusation, so are two places and a wrong receipt', () => {
@@ -148,9 +148,9 @@ t('E2: the same leaf twice is a false accusation, so are two places and a wrong 
     first,
     second: { leaf, proof },
   })
-  provesNothing(third, fork('b', longer.receipt(1)), 'proves_nothing', /same entry/)
-  provesNothing(third, fork('c', longer.receipt(2)), 'proves_nothing', /two places/)
-  provesNothing(third, fork('x', longer.receipt(1)), 'proves_nothing', /not number 1/)
+  provesNothing(third, fork('b', longer.receipt(1)), 'proves_nothing', /entries are identical/)
+  provesNothing(third, fork('c', longer.receipt(2)), 'proves_nothing', /different indexes/)
+  provesNothing(third, fork('x', longer.receipt(1)), 'proves_nothing', /not at index 1/)
 })
 
 t('E3: two statements with one number', () => {
@@ -158,18 +158,18 @@ t('E3: two statements with one number', () => {
   const first = credit(host, home, 1_000)
   const second = another(host.signer.statement, first, { limit: credits(1) })
   const what = proves(third, { kind: 'double_number', first, second }, host)
-  assert.match(what, /two statements number 1 to home\.example/)
+  assert.match(what, /two different statements with number 1 to home\.example/)
 })
 
 t('E3: the same statement with another signature proves nothing', () => {
   const { home, host, third } = three()
   const first = credit(host, home, 1_000)
   const double = (second: string): Evidence => ({ kind: 'double_number', first, second })
-  provesNothing(third, double(first), 'proves_nothing', /same statement/)
+  provesNothing(third, double(first), 'proves_nothing', /statements are identical/)
   // The note is cut open and put together again: nothing but the encoding could differ.
   const { sealed } = must(parseStatement(first))
   const again = signNote(sealed.open.text, host.signer.statement)
-  provesNothing(third, double(again), 'proves_nothing', /same statement/)
+  provesNothing(third, double(again), 'proves_nothing', /statements are identical/)
   const padded = first.replace(/\n$/, '=\n')
   provesNothing(third, double(padded), 'malformed', /base64/)
 })
@@ -182,14 +182,14 @@ t('replay across directions: numbers of two sequences prove nothing', () => {
     third,
     { kind: 'double_number', first, second: elsewhere },
     'proves_nothing',
-    /two sequences/,
+    /different sequences/,
   )
   const back = credit(home, host, 500)
   provesNothing(
     third,
     { kind: 'double_number', first, second: back },
     'proves_nothing',
-    /two sites/,
+    /different sites/,
   )
   const turned = another(host.signer.statement, first, { from: home.name, to: host.name })
   provesNothing(
@@ -237,7 +237,12 @@ t('replay across epochs: one number in two epochs proves nothing, two in one do'
   const first = credit(host, home, 1_000)
   const later = secondEpoch(host, home, third)
   const second = another(later.signer.statement, first, { e: 2, limit: credits(1) })
-  provesNothing(third, { kind: 'double_number', first, second }, 'proves_nothing', /two epochs/)
+  provesNothing(
+    third,
+    { kind: 'double_number', first, second },
+    'proves_nothing',
+    /different epochs/,
+  )
   // Its old number cannot be used again under the new key, nor the new one's under the old.
   const mixed = another(later.signer.statement, first, { limit: credits(1) })
   provesNothing(third, { kind: 'double_number', first, second: mixed }, 'bad_signature', /s1/)
@@ -306,7 +311,7 @@ t('malformed: a text that breaks rule 1, signed by the valid key', () => {
     },
     host,
   )
-  assert.match(what, /signed a credit that is none: limit/)
+  assert.match(what, /signed a malformed credit statement: limit/)
 })
 
 t('malformed: other texts, other keys and what others put around a text prove nothing', () => {
@@ -317,10 +322,30 @@ t('malformed: other texts, other keys and what others put around a text prove no
   provesNothing(third, bad(credited), 'proves_nothing', /well formed/)
   const another = credited.replace(/\n(— .*)\n$/, '\n$1\n$1\n')
   provesNothing(third, bad(another), 'proves_nothing', /well formed/)
-  provesNothing(third, bad(signedText(statement, 'offer', '{}')), 'proves_nothing', /anything/)
-  provesNothing(third, bad(signedText(statement, 'future', '{}')), 'proves_nothing', /anything/)
-  provesNothing(third, bad(signedText(statement, 'genesis', '{}')), 'proves_nothing', /anything/)
-  provesNothing(third, bad(signNote('credit\n{}\n', statement)), 'proves_nothing', /anything/)
+  provesNothing(
+    third,
+    bad(signedText(statement, 'offer', '{}')),
+    'proves_nothing',
+    /no required format/,
+  )
+  provesNothing(
+    third,
+    bad(signedText(statement, 'future', '{}')),
+    'proves_nothing',
+    /no required format/,
+  )
+  provesNothing(
+    third,
+    bad(signedText(statement, 'genesis', '{}')),
+    'proves_nothing',
+    /no required format/,
+  )
+  provesNothing(
+    third,
+    bad(signNote('credit\n{}\n', statement)),
+    'proves_nothing',
+    /no required format/,
+  )
   const thief = { ...statement, key: home.signer.statement.key }
   provesNothing(third, bad(signedText(thief, 'credit', '{}')), 'bad_signature', /accused/)
   const later = { ...statement, name: `${host.name}/gridnode/s2` }
@@ -363,7 +388,7 @@ t('a lied usage: an amount that is not the price by its own tariff', () => {
   })
   assert.match(
     proves(third, over({ amount: credits(1_000_001) }), host),
-    /claimed 1000001 microcredits for what costs 1000000/,
+    /claimed 1000001 microcredits for usage that costs 1000000/,
   )
   proves(third, over({ amount: credits(999_999) }), host)
   // Beyond the hold only the hold is due.
@@ -372,7 +397,7 @@ t('a lied usage: an amount that is not the price by its own tariff', () => {
     third,
     over({ core_s: 36_000, amount: credits(2_000_000) }),
     'proves_nothing',
-    /the price/,
+    /amount is correct/,
   )
 })
 
@@ -383,7 +408,7 @@ t('a lied usage: more tasks than the hold is for', () => {
   const many = another(host.signer.statement, usage, { tasks: 11 })
   assert.match(
     proves(third, { kind: 'overcharge', ...notes, usage: many }, host),
-    /claimed for 11 tasks on a hold for 10/,
+    /claimed 11 tasks on a hold for 10/,
   )
 })
 
@@ -392,13 +417,13 @@ t('an honest claim proves nothing, whatever is put beside it', () => {
   const { deal, notes, usage } = claimed(sites)
   const { home, host, third } = sites
   const over = (change: object): Evidence => ({ kind: 'overcharge', ...notes, usage, ...change })
-  provesNothing(third, over({}), 'proves_nothing', /the price/)
+  provesNothing(third, over({}), 'proves_nothing', /amount is correct/)
   const smaller = say(home, holdInput(deal, 500_000)).note
-  provesNothing(third, over({ hold: smaller }), 'proves_nothing', /belong together/)
+  provesNothing(third, over({ hold: smaller }), 'proves_nothing', /do not refer to each other/)
   const cheap = another(home.signer.statement, notes.contract, { factor_permille: 1 })
-  provesNothing(third, over({ contract: cheap }), 'proves_nothing', /belong together/)
+  provesNothing(third, over({ contract: cheap }), 'proves_nothing', /do not refer to each other/)
   const tariff = another(host.signer.statement, notes.tariff, { core_hour: credits(1) })
-  provesNothing(third, over({ tariff }), 'proves_nothing', /belong together/)
+  provesNothing(third, over({ tariff }), 'proves_nothing', /do not refer to each other/)
   provesNothing(third, over({ tariff: notes.hold }), 'proves_nothing', /expected a tariff/)
   const byThief = another({ ...host.signer.statement, key: home.signer.statement.key }, usage, {
     amount: credits(5),
@@ -418,18 +443,28 @@ t('a lied usage: a later claim that says less', () => {
     first: usage,
     second: another(host.signer.statement, usage, { ...later, ...said }),
   })
-  assert.match(proves(third, fell({ core_s: 3_599 }), host), /core_s 3600 and later only 3599/)
+  assert.match(proves(third, fell({ core_s: 3_599 }), host), /core_s from 3600 to 3599/)
   proves(third, fell({ tasks: 0 }), host)
   proves(third, fell({ amount: credits(0) }), host)
-  provesNothing(third, fell({}), 'proves_nothing', /nothing fell/)
-  provesNothing(third, fell({ core_s: 1, hold: sha256Hex('x') }), 'proves_nothing', /two holds/)
-  provesNothing(third, fell({ core_s: 1, n: statement.n }), 'proves_nothing', /later one/)
+  provesNothing(third, fell({}), 'proves_nothing', /no claimed value decreased/)
+  provesNothing(
+    third,
+    fell({ core_s: 1, hold: sha256Hex('x') }),
+    'proves_nothing',
+    /different holds/,
+  )
+  provesNothing(
+    third,
+    fell({ core_s: 1, n: statement.n }),
+    'proves_nothing',
+    /not later than the first/,
+  )
   const earlier = another(host.signer.statement, usage, { ...later, core_s: 1 })
   provesNothing(
     third,
     { kind: 'fell', first: earlier, second: usage },
     'proves_nothing',
-    /later one/,
+    /not later than the first/,
   )
 })
 

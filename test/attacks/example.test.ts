@@ -29,7 +29,7 @@ t('the page shows the document that the code makes, and its hash', () => {
     epoch: 1,
     kind: 'double_number',
     doc: sha256Hex(document),
-    what: 'signed two statements number 1 to home.example',
+    what: 'signed two different statements with number 1 to home.example',
   })
   const page = readFileSync(join(import.meta.dirname, '../vectors/ledger/examples.md'), 'utf8')
   assert.ok(page.includes(`\`\`\`\n${document}\n\`\`\`\n`), `the page has ${document}`)

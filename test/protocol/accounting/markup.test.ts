@@ -35,7 +35,7 @@ t('elements are indented, texts are not; absent attributes and children are left
 
 t('a name that is none is a mistake of the caller', () => {
   for (const name of ['', 'a b', '1a', 'a>', 'a:b:c']) {
-    assert.throws(() => render(element(name, {})), /not a name of an element/)
+    assert.throws(() => render(element(name, {})), /invalid element or attribute name/)
   }
-  assert.throws(() => render(element('a', { 'on click': 1 })), /not a name/)
+  assert.throws(() => render(element('a', { 'on click': 1 })), /invalid element or attribute name/)
 })

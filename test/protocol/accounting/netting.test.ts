@@ -54,7 +54,7 @@ t('circles that share a debt are found one after the other', () => {
 })
 
 t('a debt of nothing, to oneself, or both ways is a mistake of the caller', () => {
-  assert.throws(() => findNetting([debt('a', 'b', 0)]), /above 0/)
+  assert.throws(() => findNetting([debt('a', 'b', 0)]), /must be positive/)
   assert.throws(() => findNetting([debt('a', 'a', 1)]), /to another/)
   assert.throws(() => findNetting([debt('a', 'b', 1), debt('b', 'a', 1)]), /net/)
 })

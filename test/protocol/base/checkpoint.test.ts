@@ -87,7 +87,10 @@ t('what is formatted is parsed back', () => {
 
 t('formatting what is no head is our own mistake', () => {
   const head = { origin: 'o', size: 1, rootHash: sha256('') }
-  assert.throws(() => formatCheckpoint({ ...head, origin: 'a b' }), /an origin has no spaces/)
+  assert.throws(
+    () => formatCheckpoint({ ...head, origin: 'a b' }),
+    /an origin must not contain spaces/,
+  )
   assert.throws(() => formatCheckpoint({ ...head, size: 2 ** 53 }), /a tree size/)
   assert.throws(() => formatCheckpoint({ ...head, rootHash: new Uint8Array(31) }), /32 bytes/)
 })

@@ -128,7 +128,7 @@ t('it is of this text alone, and only a checkpoint is cosigned', () => {
 t('times have bounds', () => {
   const [signer] = signers as [Signer]
   for (const seconds of [0, -1, 1.5, cosignatureSecondsMax + 1, Number.NaN]) {
-    assert.throws(() => cosign(checkpoint, signer, seconds), /a time in whole seconds/)
+    assert.throws(() => cosign(checkpoint, signer, seconds), /time must be in whole seconds/)
   }
   for (const seconds of [1, cosignatureSecondsMax]) {
     const [found] = openCosignatures(opened([cosign(checkpoint, signer, seconds)]), witnesses)

@@ -69,10 +69,10 @@ t('refuses what is not exactly a statement', () => {
     [signNote('gridnode/v1/usage \n{}\n', signer), 'first line'],
     [signNote('xgridnode/v1/usage\n{}\n', signer), 'first line'],
     [signNote('cosignature/v1\n{}\n', signer), 'first line'],
-    [signNote('gridnode/v1/usage\n', signer), 'not two lines'],
+    [signNote('gridnode/v1/usage\n', signer), 'exactly two lines'],
     [signNote('gridnode/v1/usage\n\n', signer), 'not JSON'],
-    [signNote('gridnode/v1/usage\n{}\n{}\n', signer), 'not two lines'],
-    [signNote('gridnode/v1/usage\n{}\n\n', signer), 'not two lines'],
+    [signNote('gridnode/v1/usage\n{}\n{}\n', signer), 'exactly two lines'],
+    [signNote('gridnode/v1/usage\n{}\n\n', signer), 'exactly two lines'],
     [signNote('gridnode/v1/usage\n{"b":1,"a":1}\n', signer), 'not canonical'],
     [signNote('gridnode/v1/usage\n{"a":null}\n', signer), 'null'],
     [signNote(checkpoint, signer), 'first line'],
@@ -91,6 +91,6 @@ t('the bound counts the whole note', () => {
 })
 
 t('sealing what has no form is our own mistake', () => {
-  assert.throws(() => seal('Usage', {}, signer), /a kind is/)
+  assert.throws(() => seal('Usage', {}, signer), /a kind must be/)
   assert.throws(() => seal('usage', { a: 0.5 }, signer), /safe integer/)
 })

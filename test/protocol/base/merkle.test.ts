@@ -239,8 +239,8 @@ t('claims that cannot be are refused, not thrown', () => {
 })
 
 t('asking for a proof that cannot be is our own mistake', () => {
-  assert.throws(() => inclusionProof(3, 3, tree.nodeAt), /the leaf lies in the tree/)
-  assert.throws(() => consistencyProof(4, 3, tree.nodeAt), /the older tree is no larger/)
+  assert.throws(() => inclusionProof(3, 3, tree.nodeAt), /the leaf must be in the tree/)
+  assert.throws(() => consistencyProof(4, 3, tree.nodeAt), /the older tree must not be larger/)
 })
 
 function flipped(proof: readonly Uint8Array[], at: number): Uint8Array[] {

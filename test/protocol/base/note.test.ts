@@ -118,7 +118,7 @@ t('refuses what is not a note', () => {
     [`te\txt\n\n${line}`, 'control characters'],
     [`te\0xt\n\n${line}`, 'control characters'],
     [`text\r\n\n${line}`, 'control characters'],
-    [`te\ud800xt\n\n${line}`, 'broken Unicode'],
+    [`te\ud800xt\n\n${line}`, 'invalid Unicode'],
     [`text\n\n${line}${line.replace('— ', '- ')}`, 'a signature line is not'],
     [`text\n\n${line.replace('— ', '—')}`, 'a signature line is not'],
     [`text\n\n${line.replace('— ', '—  ')}`, 'a signature line is not'],
@@ -160,9 +160,12 @@ t('names of keys', () => {
 
 t('signing what is no note text is our own mistake', () => {
   for (const bad of ['', 'no newline', 'tab\t\n', 'half \ud800\n']) {
-    assert.throws(() => signNote(bad, alice), /a note text ends in a newline/)
+    assert.throws(() => signNote(bad, alice), /note text must end in a newline/)
   }
-  assert.throws(() => signNote(text, { ...alice, name: 'a b' }), /a key name has no spaces/)
+  assert.throws(
+    () => signNote(text, { ...alice, name: 'a b' }),
+    /a key name must not contain spaces/,
+  )
 })
 
 t('any text comes back as it was signed, and any bytes are parsed or refused', () => {

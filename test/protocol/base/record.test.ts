@@ -92,13 +92,16 @@ t('refuses what would come back as something else', () => {
     cycle,
   ]
   for (const value of wrong) {
-    assert.throws(() => pack(value), /cannot store|a number JSON|only plain|__proto__|nest at most/)
+    assert.throws(
+      () => pack(value),
+      /cannot store|a number JSON|only plain|__proto__|must not nest more than/,
+    )
   }
 })
 
 t('a text that was never packed is a damaged store', () => {
   for (const text of ['{"$x":1}', '{"$b":"A"}', '{"$n":"x"}', '{"$n":"1","a":2}', '[{"$":1}]']) {
-    assert.throws(() => unpack(text), /a stored key|stored bytes|BigInt/)
+    assert.throws(() => unpack(text), /stored key is not escaped|stored bytes|BigInt/)
   }
   assert.throws(() => unpack('{"a":'), /JSON/)
 })

@@ -111,7 +111,7 @@ t('names the place of the fault and what was expected there', () => {
     [order, { ...good, lines: {} }, 'lines: expected a list, got a record'],
     [order, { ...good, lines: [1, 2, 3] }, 'lines: expected at most 2 items, got 3 items'],
     [order, lines({ kind: 'tpu', tags: [] }), 'lines[0].kind: expected one of cpu, gpu, got tpu'],
-    [order, lines({ kind: 'cpu', tags: [1] }), 'lines[0].tags[0]: expected a text, got 1'],
+    [order, lines({ kind: 'cpu', tags: [1] }), 'lines[0].tags[0]: expected a string, got 1'],
     [order, lines({ kind: 'cpu', tags: ['', '', ''] }), 'at most 2 items, got 3 items'],
     [ended, { exit_code: 1 }, 'kind: expected one of done, lost, got nothing'],
     [ended, { kind: 'toString' }, 'kind: expected one of done, lost, got toString'],

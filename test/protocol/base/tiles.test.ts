@@ -186,7 +186,7 @@ t('bundles give back their entries, and nothing else is a bundle', () => {
   assert.equal(encodeBundle(two), Uint8Array.of(0, 2, 97, 98, 0, 0))
   const longest = new Uint8Array(65_535)
   assert.equal(assert.accepted(decodeBundle(encodeBundle([longest]), 1)), [longest])
-  assert.throws(() => encodeBundle([new Uint8Array(65_536)]), /at most 65535 bytes/)
+  assert.throws(() => encodeBundle([new Uint8Array(65_536)]), /must not exceed 65535 bytes/)
   assert.throws(() => encodeBundle([]), /1-256 entries/)
 })
 

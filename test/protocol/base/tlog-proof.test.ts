@@ -135,8 +135,8 @@ t('each refusal', () => {
   assert.refused(verifyTlogProof({ ...proof, hashes: longer }, { leaf, log }), 'not_included')
   const note = { ...proof.note, text: 'no head\n' }
   assert.refused(verifyTlogProof({ ...proof, note }, { leaf, log }), 'malformed')
-  assert.throws(() => formatTlogProof({ ...proof, note }), /a receipt holds a checkpoint/)
-  assert.throws(() => formatTlogProof({ ...proof, index: -1 }), /an index is a safe integer/)
+  assert.throws(() => formatTlogProof({ ...proof, note }), /a receipt must contain a checkpoint/)
+  assert.throws(() => formatTlogProof({ ...proof, index: -1 }), /an index must be a safe integer/)
 })
 
 t('only the one form is parsed', () => {

@@ -73,8 +73,8 @@ t('microcredits beyond 2^63 either way are our own mistake', () => {
   for (const value of [microcreditsMax, -microcreditsMax, 0n]) {
     assert.equal(microcredits(value), value)
   }
-  assert.throws(() => microcredits(microcreditsMax + 1n), /within 2\^63/)
-  assert.throws(() => microcredits(-microcreditsMax - 1n), /within 2\^63/)
+  assert.throws(() => microcredits(microcreditsMax + 1n), /less than 2\^63/)
+  assert.throws(() => microcredits(-microcreditsMax - 1n), /less than 2\^63/)
   assert.equal(zeroMicrocredits, 0n)
 })
 

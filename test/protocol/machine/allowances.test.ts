@@ -128,7 +128,10 @@ t('[ALLOW-10] [ALLOW-9] a task beyond the whole allowance is refused, until a to
   const [world, home] = federation(2, withPeople(allowance(cap / 2n)))
   const job = away()
   const submit = () => responseTo(world, home!, { kind: 'jobSubmitted', request: 'r', job })
-  assert.match(submit(), 'the job needs up to 0.061 cr for one task; ada gets 0.0305 cr a month')
+  assert.match(
+    submit(),
+    'the job needs up to 0.061 cr for one task; ada is allowed 0.0305 cr per month',
+  )
   assert.equal(view(home!).get('jobs', job.id), undefined)
   const topup = (payer: 'user' | 'project') =>
     responseTo(world, home!, {
@@ -136,7 +139,7 @@ t('[ALLOW-10] [ALLOW-9] a task beyond the whole allowance is refused, until a to
       request: 'o',
       asked: { verb: 'topup', payer, name: 'ada', amount: microcredits(cap / 2n) },
     })
-  assert.match(topup('project'), 'the project ada has no allowance')
+  assert.match(topup('project'), 'project ada has no allowance')
   assert.match(topup('user'), 'added 0.0305 cr to the allowance of ada until the end of 2025-06')
   assert.equal([submit(), placed(home!, job)], ['submitted', 1])
   within(world, home!, (turn) => {
@@ -184,16 +187,16 @@ t('an allowance that never covers a task keeps nobody waiting for ever', () => {
   const reasons = [...view(home!).entries('auctions')].flatMap(([, { entries }]) =>
     Object.values(entries).map((entry) => (entry.kind === 'unfit' ? entry.detail : '')),
   )
-  assert.match(reasons.join(), 'more than the 0.0305 cr left of the allowance of ada')
+  assert.match(reasons.join(), 'more than the 0.0305 cr remaining in the allowance of ada')
   const { user } = job.document
   assert.equal(
     noteOf(home!, job),
-    'no site can run it now: it needs up to 0.061 cr for one task; ' +
+    'no eligible site: the job needs up to 0.061 cr for one task; ' +
       `${user} gets 0.0305 cr a month`,
   )
   assert.equal(
     view(home!).get('jobs', job.id)!.wait?.obstacle?.advice,
-    'request less walltime or fewer cores, or name a project',
+    'request less walltime or fewer cores, or specify a project',
   )
   pass(world, 600_000)
   assert.equal(view(home!).get('jobs', job.id)!.state.kind, 'ended')
@@ -277,7 +280,7 @@ t('[ALLOW-4] people pay a part of the prices at home, from the same allowance', 
   const [, poor] = world(ownCap - 1n)
   assert.match(
     responseTo(now, poor!, { kind: 'jobSubmitted', request: 'r', job }),
-    '0.0305 cr for one task; ada gets 0.030499 cr a month',
+    '0.0305 cr for one task; ada is allowed 0.030499 cr per month',
   )
   const [later, free] = federation(1, [{ people: undefined }])
   submitJob(later, free!, job)
@@ -395,7 +398,7 @@ t('[ALLOW-5] [ALLOW-6] who is slow starts after all others, who is stopped delay
   assert.ok(before > 0 && before < 20, `${before} placed`)
   submitJob(world, home!, slow)
   assert.equal([placed(home!, stopped), placed(home!, slow)], [0, 0])
-  assert.match(noteOf(home!, slow), `job ${other.id} goes first: the allowance of this one`)
+  assert.match(noteOf(home!, slow), `job ${other.id} has priority: this job's allowance`)
   happen(world, home!, { kind: 'cancelRequested', request: 'c', job: other.id })
   carry(world)
   pass(world, 120_000)

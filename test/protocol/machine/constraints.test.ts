@@ -94,10 +94,10 @@ t('[JOB-13] a held job keeps its wishes until it is released', () => {
 t('[JOB-13] with a wish that cannot be heeded the job is not taken', () => {
   const [world, home] = federation(2)
   const wrong: readonly [JobChange, RegExp][] = [
-    [{ sites: ['z.test' as SiteName] }, /z\.test is not a site of this federation/],
-    [{ deadline_ms: world.nowMs }, /this time is over/],
-    [{ start_by_ms: 1 }, /this time is over/],
-    [{ name: 'other' }, /name is signed in the job itself/],
+    [{ sites: ['z.test' as SiteName] }, /z\.test is not a member of this federation/],
+    [{ deadline_ms: world.nowMs }, /the time is in the past/],
+    [{ start_by_ms: 1 }, /the time is in the past/],
+    [{ name: 'other' }, /name must be set in the signed job/],
   ]
   for (const [change, words] of wrong) {
     const job = away()
@@ -120,7 +120,7 @@ t('[AWARD-7] a bid above a ceiling gets no task, and the job says what is asked'
   submit(world, home!, poor, { at_most: { core_hour: microcredits(4_000_000n) } })
   assert.match(
     view(home!).get('jobs', poor.id)!.note,
-    `1 site is too expensive (${other!.name}: asks 5.00 a core-hour); it will be tried again`,
+    `1 site is too expensive (${other!.name}: charges 5.00 per core-hour); will retry`,
   )
   assert.equal(view(home!).get('jobs', poor.id)!.wait, { reason: 'too_dear' })
 })

@@ -111,7 +111,7 @@ t('[AWARD-6] a site that would end a task too late gets none, and `why` can say 
   const left = entries[slow.name]
   assert.equal(left?.kind === 'bid' ? left.leftOut : undefined, {
     reason: 'too_late',
-    detail: 'done by 2025-06-15 15:26:40Z',
+    detail: 'would finish by 2025-06-15 15:26:40Z',
   })
 })
 
@@ -123,8 +123,8 @@ t('[LATE-2] a job that no site can do in time is not taken, unless it may finish
     kind: 'refused',
     code: 'too_late',
     detail:
-      'a task may take 10m, the fastest site needs 5m for that, and 2025-06-15 15:10:40Z ' +
-      'is in 4m: ask for less --walltime, or --late finish',
+      'a task with a walltime of 10m needs 5m at the fastest site, but the deadline 2025-06-15 ' +
+      '15:10:40Z is in 4m; reduce --walltime or use --late finish',
   })
   assert.equal(JSON.stringify([...home.tables].map(([name, rows]) => [name, rows.size])), before)
   const late = away({ policy: 'soonest' })
@@ -201,7 +201,7 @@ t('[LATE-2] waiting tasks end when no site could do them in time, not at the dea
   pass(world, minute)
   const { state, note } = jobOf(home, job)
   assert.equal(state.kind === 'ended' ? state.how : state.kind, 'expired')
-  assert.match(note, 'cannot be done by 2025-06-15 15:21:40Z: ')
+  assert.match(note, 'cannot finish by 2025-06-15 15:21:40Z: ')
 })
 
 t('[LATE-2] a job that lacked money and not room says so when its time is over', () => {
@@ -211,8 +211,8 @@ t('[LATE-2] a job that lacked money and not room says so when its time is over',
   pass(world, 10 * minute)
   assert.equal(
     jobOf(home, job).note,
-    'cannot be done by 2025-06-15 15:21:40Z: site-b.example, ' +
-      'the fastest, could not take it: one task may cost 0.601 cr, the budget has 0.000001 cr left',
+    'cannot finish by 2025-06-15 15:21:40Z: the fastest site, ' +
+      'site-b.example, could not accept it: one task may cost 0.601 cr, but the budget has 0.000001 cr left',
   )
 })
 

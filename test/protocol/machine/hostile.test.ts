@@ -297,7 +297,7 @@ t('a claim for more than was reported is not paid, and shown', () => {
   const [peer] = peerRows(home!.tables, { site: home!.name }, world.nowMs)
   assert.match(
     peer!.trouble!,
-    /^it claims [\d.]+ cr, but has reported work for [\d.]+ cr; gridnode ledger open$/,
+    /^it claims [\d.]+ cr, but has reported work worth [\d.]+ cr; gridnode ledger open$/,
   )
   assert.equal(
     [...view(home!).entries('jobs')].map(([, job]) => job.state.kind),

@@ -164,7 +164,7 @@ t('[TRANCHE-8] a claim beyond the reports is paid as far as they go, and shown',
   const hold = holdOf(home)
   assert.equal([hold.claimed, hold.accepted], [692_000n, 202_000n])
   const { trouble } = homeTranches(home)[0]!
-  assert.match(trouble, /claims 2 tasks, 690 core-seconds.*reported 2 tasks, 200/)
+  assert.match(trouble, /claims 2 tasks, 690 core-seconds.*reported only 2 tasks, 200/)
 })
 
 t('[TRANCHE-8] no task is paid for longer than its walltime, whatever the clock says', () => {
@@ -225,8 +225,11 @@ t('[EXPOSURE-1] a home that accepts nothing is stopped with notice after one mor
     'it is cancelled',
   )
   const notice = hostTranches(host)[0]!.notice
-  assert.match(notice, /site-b.example stopped it: 0.192 cr are claimed and not accepted of 2.0/)
-  assert.match(notice, /more than the agreed 90 in a thousand/)
+  assert.match(
+    notice,
+    /stopped by site-b.example: 0.192 cr of the 2.0.* is claimed but not accepted/,
+  )
+  assert.match(notice, /more than the agreed 90 per mille/)
   end(world, host, id, 1, 'cancelled')
   end(world, host, id, 2, 'cancelled')
   pass(world, 2_000, deaf)
@@ -236,7 +239,8 @@ t('[EXPOSURE-1] a home that accepts nothing is stopped with notice after one mor
   const job = [...view(home).entries('jobs')][0]![1]
   assert.equal([job.state.kind, job.cancelled, job.failed], ['open', 0, 0])
   const tasks = [...view(home).entries('homeTasks')].map(([, task]) => task)
-  for (const task of tasks) assert.match(task.detail, /stopped it: 0.192 cr are claimed and not/)
+  for (const task of tasks)
+    assert.match(task.detail, /stopped by \S+ 0.192 cr of .* is claimed but not/)
   // It bids no more to this home, and says why.
   const calls = (): number => view(host).get('counters', 'call_refused_credit') ?? 0
   const before = calls()

@@ -215,7 +215,7 @@ t('[CONTROL-3] [CONTROL-4] a signal is sent at most once, other orders until the
   submitJob(world, home!, job)
   const tranche = start(world, host!, [1, 2, 3, 4])
   const sent = ask(world, home!, job, request({ verb: 'signal', signal: 'USR1' }))
-  assert.match('detail' in sent ? sent.detail : '', /^sent USR1: 4 tasks; told /)
+  assert.match('detail' in sent ? sent.detail : '', /^sent USR1: 4 tasks; notified /)
   ask(world, home!, job, request({ verb: 'suspend' }))
   assert.equal(
     ordersAt(host!).map(({ n }) => n),
@@ -244,7 +244,7 @@ t('[CONTROL-3] [CONTROL-4] a signal is sent at most once, other orders until the
     words.map(({ state }) => state),
     ['refused', 'done'],
   )
-  assert.match(words[0]!.words, /unknown whether the signal arrived/)
+  assert.match(words[0]!.words, /the signal may not have been delivered/)
 })
 
 function endTask(world: World, host: Site, tranche: TrancheId, task: number): void {
@@ -296,7 +296,10 @@ t('[JOB-10] a job that runs once is not requeued, nor placed again after it has 
   const job = away({ tasks: '1-2', rerun: 0 })
   submitJob(world, home!, job)
   const tranche = start(world, host!, [1])
-  assert.match(detail(ask(world, home!, job, request({ verb: 'requeue' }))), 'not started again')
+  assert.match(
+    detail(ask(world, home!, job, request({ verb: 'requeue' }))),
+    'submitted as not rerunnable',
+  )
   for (const task of [1, 2]) {
     const startedEpochMs = task === 1 ? world.nowMs : world.nowMs + 5
     const status = {
@@ -314,7 +317,7 @@ t('[JOB-10] a job that runs once is not requeued, nor placed again after it has 
     states.map(({ state }) => state),
     ['failed', 'waiting'],
   )
-  assert.match(states[0]!.detail, /may not be run again/)
+  assert.match(states[0]!.detail, /already started and is not rerunnable/)
 })
 
 t('move takes tasks to other sites, and keeps the rest away', () => {
@@ -331,7 +334,7 @@ t('move takes tasks to other sites, and keeps the rest away', () => {
   const hosts = [1, 2].map((task) => view(home!).get('homeTasks', taskKey(job.id, task))!.host)
   assert.equal(hosts, [other.name, other.name])
   const unknown = request({ verb: 'move', sites: ['nobody.example' as never] })
-  assert.match(detail(ask(world, home!, job, unknown)), 'not a site of this federation')
+  assert.match(detail(ask(world, home!, job, unknown)), 'not a member of this federation')
 })
 
 t('cancels single tasks, here and at their hosts', () => {
@@ -373,7 +376,7 @@ t('[VERB-3] [VERB-4] alters what waits, and refuses what cannot be', () => {
     [1],
   )
   const poor = request({ verb: 'alter', change: { budget: 1n as never } })
-  const spent = /^the budget cannot be 0\.000001 cr: \S+ cr are spent or held already$/
+  const spent = /^cannot set the budget to 0\.000001 cr: \S+ cr is already spent or reserved$/
   assert.match(detail(ask(world, home!, job, poor)), spent)
   const slip = request({ verb: 'alter', change: { sites: [`${host!.name}x` as never] } })
   assert.match(detail(ask(world, home!, job, slip)), `did you mean ${host!.name}?`)
@@ -384,7 +387,7 @@ t('[VERB-3] [VERB-4] alters what waits, and refuses what cannot be', () => {
   takeAll(world, home!)
   pass(world, 5_000)
   const late = request({ verb: 'alter', change: { walltime_seconds: 60 } })
-  assert.match(detail(ask(world, home!, job, late)), /^every task of job \w+ is placed already/)
+  assert.match(detail(ask(world, home!, job, late)), /^all tasks of job \w+ are already placed/)
 })
 
 t('[VERB-3] tasks that wait are given the inputs that their owner has sent since', () => {
@@ -393,7 +396,10 @@ t('[VERB-3] tasks that wait are given the inputs that their owner has sent since
   submitJob(world, home!, job)
   const inputs = { tree: sha256Hex('second'), bytes: 12_345 }
   const half = request({ verb: 'alter', change: { inputs: inputs.tree } })
-  assert.match(detail(ask(world, home!, job, half)), 'inputs and inputs_bytes are altered together')
+  assert.match(
+    detail(ask(world, home!, job, half)),
+    'inputs and inputs_bytes must be altered together',
+  )
   const change = { inputs: inputs.tree, inputs_bytes: inputs.bytes, begin_ms: 0 }
   assert.equal(ask(world, home!, job, request({ verb: 'alter', change })).kind, 'done')
   const said: Message[] = []
@@ -449,7 +455,7 @@ t('[JOB-8] [JOB-12] a job begins when its parents, which ran elsewhere, are done
   submitJob(world, home!, parent)
   submitJob(world, home!, child)
   assert.equal([jobOf(home!, child).round, rangesSize(jobOf(home!, child).waiting)], [0, 0])
-  assert.match(jobOf(home!, child).note, `waits for job ${parent.id} to be done`)
+  assert.match(jobOf(home!, child).note, `waits for job ${parent.id} to succeed`)
   const circle = request({
     verb: 'alter',
     change: { after: [{ kind: 'afterany', job: child.id, delay_seconds: 0 }] },
@@ -541,7 +547,7 @@ t('[INHERIT-4] inputs that can never be made end the job, and others are tried a
   happen(world, home!, { ...failed, permanent: true, detail: 'too many files' })
   const { state, note } = jobOf(home!, child)
   assert.equal(state.kind, 'ended')
-  assert.match(note, 'its inputs cannot be put together: too many files')
+  assert.match(note, 'cannot merge its inputs: too many files')
 })
 
 t('[JOB-9] what can never be fulfilled ends, and says which', () => {
@@ -561,8 +567,11 @@ t('[JOB-9] what can never be fulfilled ends, and says which', () => {
   pass(world, 5_000)
   const [ok, notOk, corr, begun] = children.map((child) => jobOf(home!, child))
   assert.equal([ok!.state.kind, corr!.state.kind], ['ended', 'ended'])
-  assert.match(ok!.note, `4 cancelled: afterok job ${parent.id} can never be: it ended cancelled`)
-  assert.match(corr!.note, 'its task 1 was not done')
+  assert.match(
+    ok!.note,
+    `4 cancelled: dependency afterok:${parent.id} can never be satisfied: the job's final state is cancelled`,
+  )
+  assert.match(corr!.note, 'its task 1 did not succeed')
   assert.equal([notOk!.round, begun!.round], [1, 1])
 })
 
@@ -610,5 +619,5 @@ t('a job begins at its time, and a parent is remembered for it', () => {
   assert.ok(view(home!).get('jobs', parent.id), 'it is not forgotten while one waits for it')
   const early = { begin_ms: world.nowMs + 367 * 86_400_000 }
   const bad = request({ verb: 'alter', change: early })
-  assert.match(detail(ask(world, home!, job, bad)), 'within a year')
+  assert.match(detail(ask(world, home!, job, bad)), 'within one year')
 })

@@ -152,8 +152,8 @@ t('[QUOTE-6] when it has become dearer, it ends at once and nothing has run', ()
   )
   assert.equal(
     note,
-    'no plan for its 40 tasks is as cheap and as soon as it was; the soonest ' +
-      'costs at most 96.00 cr and takes 3h; nothing ran, nothing is charged',
+    'no plan for all 40 tasks meets the quoted cost and time; the fastest ' +
+      'costs at most 96.00 cr and takes 3h; no tasks ran and nothing was charged',
   )
   assert.equal(homeTranches(home!), [])
   for (const site of world.sites.values()) assert.equal([...view(site).entries('openBids')], [])
@@ -184,6 +184,6 @@ t('[QUOTE-5] [QUOTE-6] nor does it wait for a site that does not bid now', () =>
   assert.equal(state.kind === 'ended' && state.how, 'expired')
   assert.match(
     note,
-    /^no site can run it now: .*1 site accepts no new work; nothing ran, nothing is /,
+    /^no site can run the job now: .*1 site accepts no new tasks; no tasks ran and nothing was /,
   )
 })

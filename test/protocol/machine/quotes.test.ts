@@ -198,7 +198,7 @@ t('[QUOTE-4] a site has a bounded number of open quotes', () => {
   const [answer] = answersOf(home!)
   assert.match(
     answer?.kind === 'refused' ? `${answer.code}: ${answer.detail}` : '',
-    /^busy: 100 quotes are under way/,
+    /^busy: too many quotes in progress \(100\)/,
   )
 })
 

@@ -52,11 +52,11 @@ t('[NAME-5] an account with another number is somebody else until the name is fo
   assert.match(prove(own, 1_004), 'done')
   assert.match(
     prove(browser, 2_311),
-    'ada was account 1004 and is now 2311; the administrator can say gridnode people forget ada',
+    'the uid of ada changed from 1004 to 2311; an administrator can run gridnode users remove ada',
   )
   happen(world, site!, { kind: 'personForgotten', request: 'f', user: 'ada' })
   assert.match(prove(browser, 2_311), 'done')
-  assert.match(prove(own, 2_311), 'was taken back')
+  assert.match(prove(own, 2_311), 'was revoked')
   assert.equal(speaksFor(view(site!), browser, own), false, 'jobs of the old ada stay theirs')
 })
 

@@ -95,13 +95,13 @@ const impossible: readonly (readonly [Change, WaitReason, RegExp, number?])[] = 
   [{ gpus: 1, cores: 20 }, 'cores', /^needs 20 cores on one node; .* has 16$/, 16],
   [nodes(3), 'nodes', /^needs 3 nodes; the largest otherwise suitable site has 2$/],
   [{ walltime_seconds: 300 * 86_400 }, 'walltime', /^needs 300d of walltime; the longest /, 86_400],
-  [{ requirements: 'os == "plan9"' }, 'requirements', /no site has: os == "plan9"$/],
+  [{ requirements: 'os == "plan9"' }, 'requirements', /no site meets: os == "plan9"$/],
   [
     { gpus: 1, requirements: withGpuModel(undefined, 'h100') },
     'gpu_model',
     /^needs GPU model h100; the available models are a100, v100$/,
   ],
-  [{ licences: [{ name: 'ansys', count: 1 }] }, 'ability', /cannot count licences/],
+  [{ licences: [{ name: 'ansys', count: 1 }] }, 'ability', /cannot track licenses/],
   [{ place: 'remote', budget: microcredits(1n) }, 'budget', /; its budget is 0.000001 cr$/],
   [{ place: 'remote', cores: 16, walltime_seconds: 86_400 }, 'credit', /has [\d.]+ cr of credit$/],
 ]
@@ -114,7 +114,7 @@ for (const [change, reason, detail, most] of impossible) {
     assert.match(obstacle!.detail, detail)
     pass(world, 10_000)
     assert.equal(job().wait, { reason, obstacle })
-    assert.equal(job().note, `no site can run it now: it ${obstacle!.detail}`)
+    assert.equal(job().note, `no eligible site: the job ${obstacle!.detail}`)
   })
 }
 

@@ -61,7 +61,7 @@ where('in the first column, before the first command; comments and blanks do not
       [12, '#GRID'],
     ],
   )
-  assert.match(found.ignored[0]!.why, 'it comes after the first command (line 9)')
+  assert.match(found.ignored[0]!.why, 'it follows the first command (line 9)')
 })
 
 where('a command on the very second line ends them', () => {
@@ -86,7 +86,7 @@ where('refuses what is no script', () => {
   ])
   for (const line of ['', '#SBATCH -n1', '#PBS -N a', '#BSUB -J a', '#$ -cwd']) {
     const [fault = ''] = faults(`#!/bin/sh\n${line}\r\n`)
-    assert.match(fault, /^line 2: a DOS line break \(CR LF\)/)
+    assert.match(fault, /^line 2: DOS line ending \(CR LF\)/)
   }
 })
 
@@ -101,7 +101,7 @@ words('quotes, backslashes, and a comment from an unquoted # even inside a word'
   ])
   assert.equal(environment('#GRID --env A=1#2'), [{ name: 'A', value: '1' }])
   assert.equal(environment(`#GRID --env A='x'"y"z`), [{ name: 'A', value: 'xyz' }])
-  assert.equal(faults(script('#GRID --name "a')), ['line 2: #GRID: a quote that is not closed'])
+  assert.equal(faults(script('#GRID --name "a')), ['line 2: #GRID: unterminated quote'])
 })
 
 words('a backslash keeps no blank for sbatch, as it does for #GRID', () => {
@@ -128,14 +128,14 @@ words('abbreviations that mean one option', () => {
   assert.equal(faults(script('#SBATCH --n=2')).length, 1)
   assert.match(
     faults(script('#SBATCH --mem-per=2'))[0]!,
-    'line 2: #SBATCH --mem-per: may mean --mem-per-cpu, --mem-per-gpu; write it out',
+    'line 2: #SBATCH --mem-per: ambiguous option; could be --mem-per-cpu, --mem-per-gpu',
   )
 })
 
 words('all #SBATCH lines are one list, as they are for sbatch', () => {
   assert.equal(options('#SBATCH --cpus-per-task', '#SBATCH 3'), { cores: 3 })
   assert.equal(faults(script('#SBATCH -c 1', '#SBATCH --time')), [
-    'line 3: #SBATCH --time: a value is missing',
+    'line 3: #SBATCH --time: missing value',
   ])
 })
 
@@ -160,7 +160,7 @@ slurm('time: minutes, M:S, H:M:S, days; up to a whole minute; fields may pass 59
     assert.equal([text, seconds(text)], [text, expected * 60])
   }
   for (const text of ['0', '0:0', 'UNLIMITED', 'infinite', '-1']) {
-    assert.match(faults(script(`#SBATCH --time=${text}`))[0]!, 'expected a limit')
+    assert.match(faults(script(`#SBATCH --time=${text}`))[0]!, 'expected a finite time limit')
   }
   for (const text of ['1h', '1:2:3:4', '1-', '1-2:3:4:5', '', '367-0']) {
     assert.equal([text, faults(script(`#SBATCH --time=${text}`)).length], [text, 1])
@@ -181,7 +181,10 @@ slurm('memory: MiB without a unit, K rounded up, integers only, not all of a nod
   for (const [text, expected] of Object.entries(cases)) {
     assert.equal([text, mib(text)], [text, expected])
   }
-  assert.match(faults(script('#SBATCH --mem=0'))[0]!, 'expected a size such as 4G, as nodes differ')
+  assert.match(
+    faults(script('#SBATCH --mem=0'))[0]!,
+    'expected a size such as 4G, because node sizes vary',
+  )
   for (const text of ['1.5G', '4X', '-1', 'G', '99999999T']) {
     assert.equal([text, faults(script(`#SBATCH --mem=${text}`)).length], [text, 1])
   }
@@ -190,7 +193,7 @@ slurm('memory: MiB without a unit, K rounded up, integers only, not all of a nod
 slurm("memory of a core and memory of a task take each other's place", () => {
   assert.match(
     faults(script('#SBATCH --mem=5', '#SBATCH --mem-per-cpu=6'))[0]!,
-    'line 3: #SBATCH --mem-per-cpu: it excludes #SBATCH --mem (line 2)',
+    'line 3: #SBATCH --mem-per-cpu: mutually exclusive with #SBATCH --mem (line 2)',
   )
   assert.equal(options('#SBATCH --mem-per-cpu=6'), { memoryMibPerCore: 6 })
   assert.equal(options('#SBATCH --mem-per-cpu=6', '#GRID --memory 1GiB'), { memoryMib: 1_024 })
@@ -229,7 +232,7 @@ slurm('tasks lie on one node unless a number of nodes is said', () => {
   assert.equal(options('#SBATCH -n 1 -N 1-1 --ntasks-per-node=1'), { cores: 1 })
   const found = read('#SBATCH --ntasks=4 -c 2')
   assert.equal(found.options, { cores: 8 })
-  assert.match(found.ignored[0]!.why, 'all tasks lie on one')
+  assert.match(found.ignored[0]!.why, 'all tasks run on one node')
 })
 
 slurm('export: names, or the whole environment', () => {
@@ -257,7 +260,7 @@ slurm('advice is ignored and reported, never in silence', () => {
     ignored.map(({ line, option }) => `${line} ${option}`),
     ['2 #SBATCH --nice', '2 #SBATCH --nice', '2 #SBATCH --threads-per-core'],
   )
-  assert.match(ignored[1]!.why, 'the order of jobs')
+  assert.match(ignored[1]!.why, 'its own scheduling policy')
 })
 
 slurm('of mail the start, the end and failures are told', () => {
@@ -297,7 +300,7 @@ slurm('[SCRIPT-3] what cannot be honoured is an error with its line; all of them
       'line 6: #SBATCH',
     ],
   )
-  assert.match(faults(script('#SBATCH --tine=3'))[0]!, 'no such option; did you mean --time?')
+  assert.match(faults(script('#SBATCH --tine=3'))[0]!, 'unknown option; did you mean --time?')
 })
 
 slurm('a node alone is a wish where cores are said, a quality of service always', () => {
@@ -307,7 +310,7 @@ slurm('a node alone is a wish where cores are said, a quality of service always'
     found.ignored.map(({ option }) => option),
     ['#SBATCH --exclusive', '#SBATCH --qos'],
   )
-  assert.match(faults(script('#SBATCH --exclusive -N 1'))[0]!, 'say how many cores are needed')
+  assert.match(faults(script('#SBATCH --exclusive -N 1'))[0]!, 'specify the number of cores')
 })
 
 slurm('[SCRIPT-5] a whole node is as most nodes of the site where it is handed in', () => {
@@ -318,7 +321,7 @@ slurm('[SCRIPT-5] a whole node is as most nodes of the site where it is handed i
       options: { runVariables: _run, ...rest },
       ignored,
     } = assert.accepted(readDirectives(script(...lines), { node }))
-    assert.ok(ignored.some(({ why }) => why.includes('as most nodes of this site have')))
+    assert.ok(ignored.some(({ why }) => why.includes('the most common node size at this site')))
     return rest
   }
   const both = { cores: 16, memoryMib: 64_000 }
@@ -418,7 +421,7 @@ slurm('a signal before the end is told to the task', () => {
 slurm('GPUs of a task need tasks that are counted', () => {
   assert.equal(options('#SBATCH -N 1 --gpus-per-task=2'), { cores: 1, gpus: 2 })
   assert.equal(options('#SBATCH --ntasks-per-node=4 --gpus-per-task=1'), { cores: 4, gpus: 4 })
-  assert.match(faults(script('#SBATCH -c 4 --gpus-per-task=1'))[0]!, 'only with --gpus')
+  assert.match(faults(script('#SBATCH -c 4 --gpus-per-task=1'))[0]!, 'requires --gpus')
 })
 
 /** Cores and processes of each: what a real Slurm 22.05 gave, and what its srun started. */
@@ -455,7 +458,7 @@ slurm('output to none is output to nowhere', () => {
 
 slurm('GPUs that follow from the number of tasks', () => {
   assert.equal(options('#SBATCH -n 4 --ntasks-per-gpu=2'), { cores: 4, gpus: 2 })
-  assert.match(faults(script('#SBATCH -c 2 --gpus=2 --cpus-per-gpu=3'))[0]!, 'keep one of them')
+  assert.match(faults(script('#SBATCH -c 2 --gpus=2 --cpus-per-gpu=3'))[0]!, 'use only one of them')
   assert.match(faults(script('#SBATCH -n 4 --gpus=4 --gpus-per-task=2'))[0]!, '4 x 2')
 })
 
@@ -470,7 +473,9 @@ grid('[SCRIPT-4] answers what only one cluster understands, all of a node, and n
   )
   assert.equal(found, { cores: 2, memoryMib: 2_048, walltimeSeconds: 3_600, requirements: 'true' })
   assert.equal(
-    ignored.filter(({ why }) => why.includes('you say')).map(({ option }) => option),
+    ignored
+      .filter(({ why }) => why.includes('a gridnode option overrides it'))
+      .map(({ option }) => option),
     ['#SBATCH -C', '#SBATCH -w', '#SBATCH --time', '#SBATCH --mem'],
   )
   const overrides = { requirements: 'os == "linux"', memoryMib: 5, walltimeSeconds: 60 }
@@ -516,13 +521,13 @@ grid('knows until when and for how much, in the words of each scheduler', () => 
   assert.equal(options('#SBATCH --deadline=12/24-18:00'), { deadline: christmas })
   const lsf = read('#BSUB -t 12:24:18:00')
   assert.equal(lsf.options, { deadline: christmas })
-  assert.match(lsf.ignored[0]!.why, 'one that runs is not ended')
+  assert.match(lsf.ignored[0]!.why, 'a running task is not terminated')
   assert.equal(options('#$ -dl 12241800'), { startBy: christmas, late: 'finish' })
   assert.equal(options('#GRID --at-most core-hour=2,gpu-hour=1.5'), {
     atMost: { core_hour: 2_000_000n, gpu_hour: 1_500_000n },
   })
   assert.equal(faults(script('#GRID --at-most cpu=2')), [
-    'line 2: #GRID --at-most: expected task, core-hour, gib-hour or gpu-hour with credits, such ' +
+    'line 2: #GRID --at-most: expected a price in credits per task, core-hour, gib-hour or gpu-hour, such ' +
       "as core-hour=2, got 'cpu=2'",
   ])
   assert.equal(faults(script('#GRID --deadline soon', '#SBATCH --deadline=soon')).length, 2)
@@ -531,10 +536,10 @@ grid('knows until when and for how much, in the words of each scheduler', () => 
 grid('refuses bad values, unknown options, missing values and stray words', () => {
   assert.equal(faults(script('#GRID --cores 0 --corse 4 --policy best stray', '#GRID --name')), [
     "line 2: #GRID --cores: expected a number of cores from 1 to 65536, got '0'",
-    'line 2: #GRID --corse: there is no such option; did you mean --cores?',
+    'line 2: #GRID --corse: unknown option; did you mean --cores?',
     "line 2: #GRID --policy: expected one of cheapest, soonest, balanced, got 'best'",
     "line 2: #GRID: expected an option such as --cores=4, got 'stray'",
-    'line 3: #GRID --name: a value is missing',
+    'line 3: #GRID --name: missing value',
   ])
   for (const name of jobOptionNames) {
     assert.equal([name, readJobOption(name, '').ok], [name, false])

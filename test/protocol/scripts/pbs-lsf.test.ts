@@ -64,16 +64,15 @@ t('PBS Pro', () =>
     ['#PBS -l nodes=1:ppn=8', '8c'],
     ['#PBS -J 1-9:4', '[1-1,5-5,9-9]%0'],
     ['#PBS -J 1-10%3', '[1-10]%3'],
-    ['#PBS -J 5', "refused line 1: #PBS -J: expected a run such as 1-100:2, got '5'"],
+    ['#PBS -J 5', "refused line 1: #PBS -J: expected a range such as 1-100:2, got '5'"],
     [
       '#PBS -N a # note',
-      "refused line 1: #PBS: a comment after options is an error for qsub: '# " +
-        "note'; remove it",
+      "refused line 1: #PBS: qsub rejects a comment after options: '# " + "note'; remove it",
     ],
     [
       '#PBS -l select=1:ncpus=2 -l mem=1gb',
-      'refused line 1: #PBS -l mem: qsub refuses it beside ' +
-        'select (#PBS -l select); put it into the chunk',
+      'refused line 1: #PBS -l mem: qsub rejects it together with ' +
+        'select (#PBS -l select); move it into the chunk',
     ],
     ['#PBS -l select=2:ncpus=4 -l place=scatter:excl,filesystems=home:data', '2x4c0M0g'],
     ['#GRID --require true\n#PBS -l select=2:ncpus=4:model=x', '2x4c0M0g'],
@@ -81,13 +80,13 @@ t('PBS Pro', () =>
     ['#PBS -N a \\\n-q long\n#PBS -l ncpus=2', 'a 2c long'],
     ['#PBS -jVNx', 'refused line 1: #PBS -j: ' + "expected oe, eo or n, got 'VNx'"],
     ['#PBS -Vr n -hN x', 'x'],
-    ['#PBS -Z', 'refused line 1: #PBS -Z: there is no such option'],
+    ['#PBS -Z', 'refused line 1: #PBS -Z: unknown option'],
     ['echo a\n#PBS -N late', ''],
     [': a\n#PBS -N colon', 'colon'],
     ['\n\n#PBS -N blank', 'blank'],
     ['cat <<E\n#PBS -N here\nE', ''],
     ['#PBS -N "q"', 'q'],
-    ['#PBS -N "a', 'refused line 1: #PBS: a ' + 'quote that is not closed'],
+    ['#PBS -N "a', 'refused line 1: #PBS: ' + 'unterminated quote'],
     ['#PBS -l mem=1000', '1M'],
     ['#PBS -l mem=2gw', '16384M'],
     ['#PBS -l mem=4G', '4096M'],
@@ -104,18 +103,18 @@ t('PBS Pro', () =>
     ['#PBS -l select=1:ncpus=4:mpiprocs=0', '4c'],
     [
       '#PBS -l select=2:ncpus=4:ncpus=2',
-      "refused line 1: #PBS -l select: ncpus stands twice in the chunk '2:ncpus=4:ncpus=2'",
+      "refused line 1: #PBS -l select: ncpus appears twice in the chunk '2:ncpus=4:ncpus=2'",
     ],
     ['#PBS -N .a', '.a'],
     [
       '#PBS -N "a b"',
       'refused line 1: #PBS -N: expected a name without ' +
-        "blanks that begins with a letter, a digit or one of _.+-, got 'a b'",
+        "spaces that starts with a letter, a digit or one of _.+-, got 'a b'",
     ],
     [
       '#PBS -l walltime=99999:00:00',
       'refused line 1: #PBS -l walltime: expected at most 366 days ' +
-        "(#GRID --walltime counts over it), got '99999:00:00'",
+        "(or override it with #GRID --walltime), got '99999:00:00'",
     ],
     ['#GRID --walltime 3h\n#PBS -l walltime=99999:00:00', '10800s'],
     [
@@ -142,8 +141,8 @@ t('Torque', () =>
     ['#PBS -l nodes=1:ppn=2#shared', '2c'],
     [
       '#PBS -l nodes=n01',
-      'refused line 1: #PBS -l nodes n01: n01 names something of one cluster, and the job may run ' +
-        'at another: say what it needs with --require, which counts over it (--require true: nothing)',
+      'refused line 1: #PBS -l nodes n01: n01 is cluster-specific, and the job may run elsewhere; ' +
+        "override it by stating the job's requirements with --require (--require true for none)",
     ],
     ['#GRID --require true\n#PBS -l nodes=2:ppn=4:intel', '2x4c0M0g'],
     ['#PBS -l qos=flex,nodes=1:ppn=2#excl', '2c'],
@@ -171,8 +170,8 @@ t('a directive with a dash of a word processor is refused, by its own scheduler'
       const word = /[–—−]\w+/.exec(line)![0]
       const prefix = line.split(' ')[0]!
       return [
-        `line 2: ${prefix}: '${word}' begins with a dash that is no - (word processors make ` +
-          'it): type it anew',
+        `line 2: ${prefix}: '${word}' starts with a typographic dash, as inserted by word ` +
+          'processors; replace it with -',
       ]
     }),
   )
@@ -237,15 +236,15 @@ t('LSF', () =>
     ['#GRID --cores 8\n#BSUB -nnodes 1', '8c'],
     [
       '#BSUB -nnodes 2 -alloc_flags smt4',
-      'refused line 1: #BSUB -nnodes: nodes differ, and no ' +
-        'gridnode runs here that would tell how large they are: say how many cores are needed ' +
-        '(#GRID --cores does)',
+      'refused line 1: #BSUB -nnodes: node sizes vary, ' +
+        'and no local daemon is running to report them; specify the number of cores, for ' +
+        'example with #GRID --cores',
     ],
     [
       '#BSUB -n x',
       "refused line 1: #BSUB -n: expected a number of slots such as 4 or 4,8, got 'x'",
     ],
-    ['#BSUB -y 3', 'refused line 1: #BSUB -y: there is no such option'],
+    ['#BSUB -y 3', 'refused line 1: #BSUB -y: unknown option'],
     ['#BSUB -n 4 -gpu num=1/task', '4c 4g'],
     ['#BSUB -n 4 -gpu num=1/host', '4c 1g'],
     ['#BSUB -n 8 -gpu "num=1/task" -R "span[ptile=4]"', '2x4c0M4g'],
@@ -260,8 +259,8 @@ t('LSF', () =>
     ['#BSUB -n 8 -R "rusage[lic=3] span[ptile=4]"', '2x4c0M0g lic:3'],
     [
       '#BSUB -R "rusage[ngpus_shared=20]"',
-      'refused line 1: #BSUB -R rusage: ngpus_shared counts ' +
-        'parts of GPUs: ask for whole ones with -gpu num=1 (#GRID --gpus counts over it)',
+      'refused line 1: #BSUB -R rusage: ngpus_shared requests ' +
+        'fractions of GPUs; request entire GPUs with -gpu num=1 (or override it with #GRID --gpus)',
     ],
     ['#GRID --gpus 1\n#BSUB -R "rusage[ngpus_shared=20]"', '1g'],
     ['#BSUB -gpu num=1::mode=shared:mps=no: -R "rusage[mem=10,ngpus_excl_p=0,]"', '10M 1g'],
@@ -270,8 +269,8 @@ t('LSF', () =>
     ['#BSUB -n 2 -R "select[mem < 2TB]"', '2c'],
     [
       '#BSUB -n 2 stray -J a',
-      "refused line 1: #BSUB: 'stray' belongs to no option: bsub would read " +
-        'none of the options after it',
+      "refused line 1: #BSUB: 'stray' is not part of any option; bsub would ignore " +
+        'all options after it',
     ],
   ]),
 )
@@ -303,11 +302,11 @@ t('of mail each scheduler has its own letters for the start, the end and failure
 t('what may be meant otherwise is noted: cores of a bare chunk, memory of slots', () => {
   const notes = (line: string): string[] =>
     assert.accepted(readDirectives(`#!/bin/sh\n${line}\n`)).ignored.map(({ why }) => why)
-  assert.match(notes('#PBS -l select=4:mem=1gb')[0]!, 'a chunk has one core')
+  assert.match(notes('#PBS -l select=4:mem=1gb')[0]!, 'a chunk without ncpus has one core')
   assert.equal(notes('#PBS -l select=4:ncpus=2'), [])
-  assert.match(notes('#BSUB -n 4 -R rusage[mem=4GB]')[0]!, 'the memory is that of a host')
+  assert.match(notes('#BSUB -n 4 -R rusage[mem=4GB]')[0]!, 'memory is per host')
   assert.equal(notes('#BSUB -n 1 -R rusage[mem=4GB]'), [])
-  assert.match(notes('#BSUB -M 2000')[0]!, 'so little memory (2 MiB)')
+  assert.match(notes('#BSUB -M 2000')[0]!, 'only 2 MiB of memory')
 })
 
 t('which PBS a script was written for', () => {

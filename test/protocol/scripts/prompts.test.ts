@@ -45,7 +45,7 @@ t('answers that were not asked for are told of, the last one counts', () => {
     env('MODEL=$(id)'),
     env('STEPS='),
   ])
-  assert.equal(wrong, { cores: "expected a whole number from 1 to 64, got '65'" })
+  assert.equal(wrong, { cores: "expected an integer from 1 to 64, got '65'" })
   assert.match(
     promptErrors(promptsOf(script), [env('MODEL=x')])['MODEL']!,
     'one of small one, $(id)',
@@ -54,11 +54,11 @@ t('answers that were not asked for are told of, the last one counts', () => {
 
 t('a line that cannot be read is a fault with its number', () => {
   for (const [line, words] of [
-    ['cores', 'NAME "QUESTION"'],
-    ['cores "?" 1 1-4 more', 'NAME "QUESTION"'],
+    ['cores', 'NAME "PROMPT"'],
+    ['cores "?" 1 1-4 more', 'NAME "PROMPT"'],
     ['steps "?"', "such as STEPS, got 'steps'"],
     ['in "?"', 'expected an option'],
-    ['cores "?" 9 1-4', 'the default: expected a whole number from 1 to 4'],
+    ['cores "?" 9 1-4', 'invalid default: expected an integer from 1 to 4'],
     ['A "?', 'quote'],
     ['cores "?" many', 'many'],
   ]) {

@@ -165,7 +165,10 @@ t('[RECOVER-1] a statement of ours that we have lost puts us in quarantine', () 
   grant(world, a, b, 12n)
   assert.equal(directionOf(view(a), a.name, b.name).n, directionOf(view(b), a.name, b.name).n - 1)
   meet(world, a, b)
-  assert.match(view(a).get('quarantine', 'own')?.detail ?? '', /of ours under our own signature/)
+  assert.match(
+    view(a).get('quarantine', 'own')?.detail ?? '',
+    /signed by this site, but the local ledger ends/,
+  )
   grant(world, a, b, 12n)
   pass(world, 60_000)
   assert.equal(creditLimit(view(b), a.name, b.name), microcredits(11n))
@@ -228,7 +231,7 @@ t('[RECOVER-1] a claim without a proof is shown and does nothing else', () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
   const have = directionOf(view(a), a.name, b.name).n + 5
   tell(world, b, a, { kind: 'statements', notes: [], have, have_e: 1, heard: 1 })
-  assert.match(view(a).get('troubles', b.name)?.detail ?? '', /it says that it holds/)
+  assert.match(view(a).get('troubles', b.name)?.detail ?? '', /it claims to have/)
   carry(world)
   pass(world, 10_000)
   assert.equal(view(a).get('quarantine', 'own'), undefined)

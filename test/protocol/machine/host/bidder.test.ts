@@ -196,7 +196,7 @@ t('[BIDDER-1] a row that is not there is no answer', () => {
   answer(made, host, { kind: 'price', row: 'friends' })
   assert.equal(
     calls(host).map(({ by, trouble }) => [by, trouble]),
-    [['nobody', 'there is no row "friends" of prices']],
+    [['nobody', 'price list row "friends" does not exist']],
   )
 })
 
@@ -223,14 +223,14 @@ t('[BIDDER-1] its words of refusal reach the home as busy', () => {
 for (const fails of ['refuse', 'posted'] as const) {
   t(`[BIDDER-2] no answer in time, nonsense, or too high a factor: ${fails}`, () => {
     const troubles: readonly [(made: World, host: Site) => void, string][] = [
-      [(made) => pass(made, 500), 'no answer within 500 ms'],
+      [(made) => pass(made, 500), 'no response within 500 ms'],
       [
         (made, host) => answer(made, host, { kind: 'nothing', why: 'it ended with 1' }),
         'it ended with 1',
       ],
       [
         (made, host) => answer(made, host, { kind: 'price', factorPermille: 2_001 }),
-        'factor 2.001, at most 2.00',
+        'factor 2.001 exceeds the maximum of 2.00',
       ],
     ]
     for (const [happens, trouble] of troubles) {
@@ -241,7 +241,7 @@ for (const fails of ['refuse', 'posted'] as const) {
       assert.equal(call?.outcome.kind, fails === 'refuse' ? 'refused' : 'won')
       assert.equal(call?.asked?.factorPermille, fails === 'refuse' ? undefined : 1_000)
       if (fails === 'refuse') {
-        const detail = "the site's own program for prices did not answer"
+        const detail = "the site's pricing program did not respond"
         assert.equal(heard(home, host), { kind: 'refused', reason: 'busy', detail })
       }
       assert.equal([...view(host).entries('openQuestions')], [])

@@ -18,7 +18,7 @@ t('[NEED-8] no job comes for which one queue has the cores and another the time'
   pass(world, 5_000)
   assert.equal(hostTranches(host!), [])
   const [auction] = [...view(home!).entries('auctions')].map(([, one]) => one)
-  assert.equal(JSON.stringify(auction?.entries[host!.name]).includes('may run for 1h'), true)
+  assert.equal(JSON.stringify(auction?.entries[host!.name]).includes('MiB is 1h'), true)
   submitJob(world, home!, jobWith({ ...job, walltime_seconds: 3_600, nonce: '02'.repeat(16) }))
   pass(world, 5_000)
   assert.equal(hostTranches(host!).length, 1)

@@ -58,9 +58,9 @@ t('[GUEST-1] a call is refused when its walltime does not end in time', () => {
     return answer.kind === 'bid' ? 'bid' : `${answer.reason}: ${answer.detail}`
   }
   assert.equal(ask(10_000), 'bid')
-  assert.equal(ask(10_400), 'walltime: guests until 18:00: 2h52m left')
+  assert.equal(ask(10_400), 'walltime: guest hours end at 18:00: 2h52m left')
   world.nowMs += 3 * 3_600_000
-  assert.equal(ask(60), 'walltime: guests from sun 15:00 on')
+  assert.equal(ask(60), 'walltime: guest hours start at sun 15:00')
   const own = bidFor(world, [host, host], { walltime_seconds: 80_000 })
   assert.equal(own.kind, 'bid', 'the site itself is no guest')
 })
@@ -103,7 +103,7 @@ t('[GUEST-2] what has waited too long is taken out of the queue, what runs is le
   }
   const [first, ...rest] = [...view(host).entries('hostTasks')].map(([, task]) => task)
   assert.equal([first?.state, ...rest.map(({ how }) => how)], ['running', 'stopped', 'stopped'])
-  assert.match(rest[0]!.detail, /^site-b\.example takes guests until 18:00: 5\d/)
+  assert.match(rest[0]!.detail, /^not started at site-b\.example: guest hours end at 18:00: 5\d/)
   const [job] = [...view(home).entries('jobs')].map(([, one]) => one)
   assert.equal([job?.state.kind, job?.waiting], ['open', [[2, 3]]], 'they are placed again')
 })
@@ -221,6 +221,6 @@ t('[GUEST-4] the offer says what guests may, and the own jobs do not go by it', 
   const entry = round!.entries[host.name]
   assert.equal(
     entry?.kind === 'unfit' && entry.detail,
-    'the site takes guests from sun 15:00 on, by its clock',
+    'the site accepts guest jobs from sun 15:00 (site time)',
   )
 })

@@ -18,7 +18,7 @@ import {
 
 const t = suite('guests')
 
-const words = 'ended by the administrator of site-b.example: new disks'
+const words = 'cancelled by the administrator of site-b.example: new disks'
 
 function withJob(isStarted: boolean): [World, Site, Site] {
   const [world, home, host] = federation(2)

@@ -228,7 +228,7 @@ t('[PRICE-2, PRICE-3] prices of graphics processors are said when a call needs t
   world.nowMs += 1_200_000
   assert.equal(
     ask(world, pair, {}, 3),
-    'busy: the price of 3 GPUs with 1 cores is not posted yet; ask again in 40m',
+    'busy: the price of 3 GPUs with 1 cores is not published yet; try again in 40m',
   )
   assert.equal(ask(world, pair, {}, 0), '3600000', 'others are not concerned')
   assert.equal(ask(world, [host, host], {}, 3), '3600000', 'nor is the site itself')
@@ -295,9 +295,12 @@ t('[PRICE-3] all homes together have it say no more than so many, and never fill
   const [world, home, host] = two()
   const recent = Array(tariffsOnDemandMax.all).fill({ home: 'c.example', epochMs: world.nowMs })
   keep(host, 'tariffsAsked', { own: recent })
-  assert.match(ask(world, [home, host], {}, 1), /^busy: .* ask again in 1h$/)
+  assert.match(ask(world, [home, host], {}, 1), /^busy: .* try again in 1h$/)
   world.nowMs += 3_600_000
   const notes = Array.from({ length: tariffsStoredMax }, (_, at) => [String(at), 'a note'])
   keep(host, 'tariffNotes', Object.fromEntries(notes))
-  assert.match(ask(world, [home, host], {}, 1), /^busy: .* its ledger takes no more prices$/)
+  assert.match(
+    ask(world, [home, host], {}, 1),
+    /^busy: .* the site's ledger has reached its tariff limit$/,
+  )
 })

@@ -245,7 +245,7 @@ t('[DAY-2] entries go only below a snapshot and a reconciliation', () => {
   const key = [a.name, b.name].sort().join('+')
   const reconciled = { sid: 'ab'.repeat(32), index: 1, state: 'cd'.repeat(32), atEpochMs: 1 }
   a.tables.set('ledgerReconciled', new Map([[key, reconciled]]))
-  assert.match(detail(ask(2, size)), /reconciled last at entry 1/)
+  assert.match(detail(ask(2, size)), /last reconciled at entry 1/)
   a.tables.set('ledgerReconciled', new Map([[key, { ...reconciled, index: 2 }]]))
   assert.equal(detail(ask(2, size)), '2')
   assert.equal(view(a).get('pruned', 'own')?.isDone, false)

@@ -100,5 +100,5 @@ t('[DELIVER-3] a database from before what the peer holds contradicts nothing', 
   assert.equal(nextExpected(view(b), a.name, b.name), held)
   assert.equal(creditLimit(view(b), a.name, b.name), microcredits(11n))
   assert.equal(view(b).get('troubles', a.name), undefined, 'the peer sees no lie')
-  assert.match(view(a).get('troubles', b.name)?.detail ?? '', /this database is older/)
+  assert.match(view(a).get('troubles', b.name)?.detail ?? '', /this database is stale/)
 })

@@ -109,7 +109,7 @@ t('[RUN-9] fail a job that nobody else takes, with the words of the scheduler', 
   assert.equal(ended.state.kind === 'ended' && ended.state.how, 'failed')
   assert.match(
     view(home!).get('homeTasks', taskKey(job.id, 1))!.detail,
-    /gave up after 5 attempts: .*more processors requested/,
+    /failed after 5 attempts: .*more processors requested/,
   )
 })
 
@@ -137,7 +137,10 @@ t('[RUN-10] three times in a row for the site itself end its bids for a while, w
   refuse('tooLarge: memory')
   assert.equal(rests(), undefined)
   refuse('refused: expired account')
-  assert.equal(rests(), 'its scheduler refused 3 submissions in a row: refused: expired account')
+  assert.equal(
+    rests(),
+    'its scheduler rejected 3 consecutive submissions: refused: expired account',
+  )
   pass(world, 60_000)
   assert.equal(view(host!).get('offers', host!.name)!.offer.cores_per_task_max, 0)
   pass(world, 5 * 60_000)

@@ -133,7 +133,7 @@ t('a claim beyond the reports is listed with what to do, and disputed: the rest 
   const [row] = openRows(home.tables, home.name, world.nowMs)
   const told = [row!.kind, row!.role, row!.claimed, row!.pastDue]
   assert.equal(told, ['claim', 'home', '61000', false])
-  assert.match(row!.detail, /claims 1 task, 60 core-seconds.*has reported 1 task, 1 core-second,/)
+  assert.match(row!.detail, /claims 1 task, 60 core-seconds.*reported only 1 task, 1 core-second,/)
   assert.equal(row!.todo[0], `accept ${sid.slice(0, 16)}`)
   const said: OperatorRequest = {
     verb: 'dispute',
@@ -142,17 +142,17 @@ t('a claim beyond the reports is listed with what to do, and disputed: the rest 
     reason: '59 s too many',
     doc: '',
   }
-  refuses(world, host, said, /for site-a.example to speak about/)
+  refuses(world, host, said, /only site-a.example, the home of/)
   refuses(world, home, { ...said, contested: credits(61_001) }, /at most 0.061 cr/)
   assert.match(does(world, home, said, 1), /contested 0.059 cr, accepted 0.002 cr/)
-  assert.equal(does(world, home, said, 0), 'contested 0.059 cr, accepted 0.002 cr already')
+  assert.equal(does(world, home, said, 0), 'already contested 0.059 cr, accepted 0.002 cr')
   agreeOn([home, host], sid, { state: 'held', accepted: 2_000 })
   const [there] = openRows(host.tables, host.name, world.nowMs + 2 * 86_400_000)
   assert.equal([there!.kind, there!.detail], ['dispute', 'disputed: 59 s too many'])
   assert.equal(there!.pastDue, true)
 
   does(world, host, { verb: 'offer', hold: sid, amount: credits(10_000) }, 1)
-  refuses(world, host, { verb: 'agree', hold: sid }, /site-a.example has proposed nothing/)
+  refuses(world, host, { verb: 'agree', hold: sid }, /site-a.example has made no proposal/)
   refuses(world, home, { verb: 'agree', hold: sid, amount: credits(9_000) }, /has proposed 0.01 cr/)
   does(world, home, { verb: 'agree', hold: sid }, 1)
   does(world, home, { verb: 'agree', hold: sid }, 0)
@@ -184,22 +184,22 @@ t('what would be said is known before, and nothing is said by asking', () => {
   const number = view(home).get('ledgerDirections', `${said!.from}>${said!.to}`)!.n
   assert.equal(said!.number, number, 'the same number')
   const refused = draft({ ...asked, amount: credits(70_000) })
-  assert.match(refused.ok ? '' : refused.refusal.detail, /0.061 cr are claimed/)
+  assert.match(refused.ok ? '' : refused.refusal.detail, /more than the 0.061 cr claimed/)
 })
 
 t('a claim beyond the reports is accepted by hand, in part or whole', () => {
   const [world, home, host, , sid] = overclaimed()
-  refuses(world, host, { verb: 'accept', hold: sid }, /site-a.example accepts/)
-  refuses(world, home, { verb: 'accept', hold: 'ffffffff' }, /no hold ffffffff/)
+  refuses(world, host, { verb: 'accept', hold: sid }, /only site-a.example can accept/)
+  refuses(world, home, { verb: 'accept', hold: 'ffffffff' }, /hold ffffffff not found/)
   const accept = (amount: number): OperatorRequest => ({
     verb: 'accept',
     hold: sid,
     amount: credits(amount),
   })
-  refuses(world, home, accept(70_000), /0.061 cr are claimed/)
+  refuses(world, home, accept(70_000), /more than the 0.061 cr claimed/)
   does(world, home, accept(5_000), 1)
   agreeOn([home, host], sid, { state: 'held', accepted: 5_000 })
-  refuses(world, home, accept(4_000), /0.005 cr are accepted/)
+  refuses(world, home, accept(4_000), /0.005 cr is already accepted/)
   does(world, home, { verb: 'accept', hold: sid }, 1)
   does(world, home, { verb: 'accept', hold: sid }, 0)
   agreeOn([home, host], sid, { state: 'done', accepted: 61_000 })
@@ -208,7 +208,7 @@ t('a claim beyond the reports is accepted by hand, in part or whole', () => {
 t('a host gives up what it claimed too much; the home then pays by itself', () => {
   const [world, home, host, , sid] = overclaimed()
   const gift: OperatorRequest = { verb: 'forgive_claim', hold: sid, amount: credits(1) }
-  refuses(world, home, gift, /for site-b.example/)
+  refuses(world, home, gift, /only site-b.example/)
   refuses(world, host, { verb: 'forgive_claim', hold: sid, amount: credits(61_001) }, /at most/)
   does(world, host, { verb: 'forgive_claim', hold: sid, amount: credits(59_000) }, 1)
   agreeOn([home, host], sid, { state: 'done', accepted: 2_000 })
@@ -221,8 +221,13 @@ t('an arbiter rules once; either side brings its word', () => {
   assert.equal(ruled.kind, 'spoken')
   const note = ruled.kind === 'spoken' ? ruled.note : ''
   assert.equal(word(world, third, { verb: 'rule', hold: sid, amount: credits(7_000) }), ruled)
-  refuses(world, third, { verb: 'rule', hold: sid, amount: credits(8_000) }, /has ruled 0.007 cr/)
-  refuses(world, host, { verb: 'ruling', hold: sid, note: 'x' }, /not a ruling/)
+  refuses(
+    world,
+    third,
+    { verb: 'rule', hold: sid, amount: credits(8_000) },
+    /has already ruled 0.007 cr/,
+  )
+  refuses(world, host, { verb: 'ruling', hold: sid, note: 'x' }, /invalid ruling/)
   const wrong = word(world, home, { verb: 'rule', hold: sid, amount: credits(0) })
   const forged = wrong.kind === 'spoken' ? wrong.note : ''
   refuses(world, host, { verb: 'ruling', hold: sid, note: forged }, /signature/)
@@ -233,14 +238,14 @@ t('an arbiter rules once; either side brings its word', () => {
 
 t('[CLAUSE-2] [CLAUSE-3] a silent home pays what it signed for in advance, when it is due', () => {
   const [world, home, host, , sid] = overclaimed({ autoPermille: 500, acceptSeconds: 3_600 })
-  refuses(world, home, { verb: 'clause', hold: sid }, /for site-b.example to speak about/)
-  refuses(world, host, { verb: 'clause', hold: sid }, /has 35\d\d s more to answer/)
+  refuses(world, home, { verb: 'clause', hold: sid }, /only site-b.example, the host of/)
+  refuses(world, host, { verb: 'clause', hold: sid }, /has 35\d\d s to respond/)
   pass(world, 3_600_000)
   const [row] = openRows(host.tables, host.name, world.nowMs)
   assert.equal([row!.pastDue, row!.todo[0]], [true, `resolve ${sid.slice(0, 16)} --clause`])
   does(world, host, { verb: 'clause', hold: sid }, 1)
   agreeOn([home, host], sid, { state: 'held', accepted: 30_500 })
-  refuses(world, host, { verb: 'clause', hold: sid }, /0.0305 cr are accepted/)
+  refuses(world, host, { verb: 'clause', hold: sid }, /0.0305 cr is already accepted/)
 })
 
 t('[CLAUSE-2] a clause that is early here waits; a disputed claim is not paid by it', () => {
@@ -303,12 +308,12 @@ t('payments outside count when both say so, each reference once; a gift needs no
   }
   does(world, home, pay, 1)
   does(world, home, pay, 0)
-  refuses(world, home, { ...pay, amount: credits(5_000) }, /'bank 17' stands for 0.004 cr/)
+  refuses(world, home, { ...pay, amount: credits(5_000) }, /'bank 17' is already used for 0.004 cr/)
   assert.equal(owed(), 6_000n)
   const [row] = openRows(host.tables, host.name, world.nowMs)
   assert.equal([row!.kind, row!.detail], ['payment', 'site-a.example paid: bank 17'])
   const said = { verb: 'settle_agree', settle: row!.sid.slice(0, 8) } as const
-  refuses(world, home, said, /no payment .* waits/)
+  refuses(world, home, said, /no payment .* is awaiting/)
   does(world, host, said, 1)
   does(world, host, said, 0)
   assert.equal([owed(), balanceOf(view(home), home.name, host.name)], [2_000n, -2_000n])
@@ -328,7 +333,12 @@ t('payments outside count when both say so, each reference once; a gift needs no
 t('[CLOSE-1] with a site that is gone both sides of it come to a defined end', () => {
   for (const forgive of [false, true]) {
     const [world, home, host, , sid] = overclaimed()
-    refuses(world, host, { verb: 'close', site: home.name, forgive }, /is connected; close is for/)
+    refuses(
+      world,
+      host,
+      { verb: 'close', site: home.name, forgive },
+      /is connected; close is only for/,
+    )
     refuses(world, host, { verb: 'close', site: host.name, forgive }, /not another member/)
     happen(world, host, { kind: 'peerWentDown', site: home.name })
     happen(world, home, { kind: 'peerWentDown', site: host.name })
@@ -337,13 +347,13 @@ t('[CLOSE-1] with a site that is gone both sides of it come to a defined end', (
     assert.equal(view(host).get('ledgerCredits', `${host.name}>${home.name}`)!.limit, 0n)
     assert.equal(holdAt(host, sid).state, forgive ? 'done' : 'held')
     assert.equal(answer.left.length, forgive ? 0 : 1)
-    if (!forgive) assert.match(answer.left[0]!, /0.061 cr claimed and not accepted: --forgive/)
+    if (!forgive) assert.match(answer.left[0]!, /0.061 cr claimed but not accepted: use --forgive/)
     const again = word(world, host, { verb: 'close', site: home.name, forgive })
     assert.equal(again.kind === 'spoken' && again.sids.length, 0, 'the same again says nothing')
 
     const mine = word(world, home, { verb: 'close', site: host.name, forgive })
     if (mine.kind !== 'spoken') throw new Error(JSON.stringify(mine))
-    assert.match(mine.left[0]!, /only site-b.example can give it up/)
+    assert.match(mine.left[0]!, /only site-b.example can release it/)
     const job = [...view(home).entries('jobs')][0]![1]
     assert.equal([job.reserved, job.spent], [0n, 0n])
     assert.equal(homeTranches(home)[0]!.state, { kind: 'settled', how: 'closed' })

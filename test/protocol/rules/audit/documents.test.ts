@@ -83,9 +83,9 @@ t('a document that says something else than its statement is found', () => {
   const at = (kind: string): number =>
     entries.findIndex((note) => note.startsWith(`gridnode/v1/${kind}\n`))
   assert.equal(audited(host, [tranche, meter]).findings, [
-    `${at('hold')} I13 its tranche document does not fit: the hold is for 2 tasks, the document ` +
+    `${at('hold')} I13 its tranche document does not match: the hold is for 2 tasks, but the document ` +
       'lists 1-3',
-    `${at('usage')} I13 its meter document does not fit: core_s claimed is 1, the reports make 0`,
+    `${at('usage')} I13 its meter document does not match: claimed core_s is 1, but the reports total 0`,
   ])
 })
 
@@ -94,7 +94,7 @@ t('a line that is no document is refused', () => {
     ['', /not JSON/],
     ['{"kind":"other"}', /expected one of job, bid, tranche, meter/],
     [`{"kind":"tranche","salt":"${salt}","tasks":"1", "x":1}`, /not canonical/],
-    ['{"kind":"job","note":"x"}', /the job: no empty line/],
+    ['{"kind":"job","note":"x"}', /invalid job: no empty line/],
     [`{"kind":"tranche","salt":"11","tasks":"1"}`, /16 bytes in hexadecimal/],
   ] as const) {
     const read = readDocument(line)

@@ -165,7 +165,7 @@ t('an allocation that several hosts hold more of than there is names its grantee
     found.map(({ site, rule }) => [site, rule]),
     [[home.name, 'I7']],
   )
-  assert.match(found[0]?.detail ?? '', /allocation project is of 0\.001 cr.*0\.0014 cr/)
+  assert.match(found[0]?.detail ?? '', /allocation project is 0\.001 cr.*0\.0014 cr/)
   assert.equal(
     crossCheck(summaries(a), () => undefined),
     [],

@@ -364,8 +364,8 @@ t('[JOB-2] a note may be as long as a text of a message, and no longer', () => {
   assert.equal(jobNoteBytesMax, limits.jsonStringBytes)
   assert.accepted(readJob(noteOfBytes(jobNoteBytesMax)))
   const detail = refusedAs(noteOfBytes(jobNoteBytesMax + 1), 'too_large')
-  assert.match(detail, 'at most 1 MiB')
-  assert.match(detail, 'bring data as input files')
+  assert.match(detail, 'exceeds 1 MiB')
+  assert.match(detail, 'send data as input files')
 })
 
 t('[JOB-2] the length counts bytes, not characters', () => {
@@ -429,7 +429,7 @@ t('[JOB-4] tasks are 1 to 100,000 numbers below 10^9 as canonical ranges', () =>
 t('[JOB-4] only an array has more than one task', () => {
   for (const tasks of ['0-1', '0,2', '1-100000']) {
     const detail = refusedAs(noteWith({ tasks, array: 0 }), 'bad_tasks')
-    assert.equal(detail, 'only an array has more than one task')
+    assert.equal(detail, 'only a job array can have more than one task')
     assert.accepted(readJob(noteWith({ tasks, array: 1 })))
   }
   for (const array of [0, 1]) assert.accepted(readJob(noteWith({ tasks: '5', array })))

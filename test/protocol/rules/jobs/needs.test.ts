@@ -74,8 +74,8 @@ t('[NEED-4] [NEED-5] [NEED-6] no more nodes, gpus or licences than there are', (
 t('[NEED-7] the job is the sum of its chunks', () => {
   assert.equal(chunkMismatch(small), undefined)
   assert.equal(chunkMismatch(wide), undefined)
-  assert.match(chunkMismatch({ ...wide, cores: 15 }) ?? '', 'the chunks are 16 cores')
-  assert.match(chunkMismatch({ ...wide, gpus: 1 }) ?? '', 'the job says')
+  assert.match(chunkMismatch({ ...wide, cores: 15 }) ?? '', 'the chunks total 16 cores')
+  assert.match(chunkMismatch({ ...wide, gpus: 1 }) ?? '', 'the job requests')
 })
 
 t('[NEED-8] what lies in several queues or nodes is not there for one task', () => {
@@ -103,11 +103,11 @@ t('[NEED-8] what lies in several queues or nodes is not there for one task', () 
   assert.equal(found(both, 60, { largest }), 'memory: no node has both 16 cores and 1 GiB')
   assert.equal(
     found({ cores: 8, memory_mib: 64 }, 7_200, { largest }),
-    'walltime: a task wants 2h, one with 8 cores and 64 MiB may run for 1h',
+    'walltime: a task requests 2h, but the limit for 8 cores and 64 MiB is 1h',
   )
   assert.equal(
     found(wide, 7_200, { largest }),
-    'walltime: a task wants 2h, one with 8 cores and 512 MiB may run for 1h',
+    'walltime: a task requests 2h, but the limit for 8 cores and 512 MiB is 1h',
     'each chunk counts',
   )
 })

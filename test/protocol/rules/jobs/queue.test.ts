@@ -57,7 +57,7 @@ t('[QUEUE-1] a queue that is not there is named, with those that are', () => {
   const outcome = admitted(rules({}), { ...ask, queue: 'nihgt' }, size)
   assert.equal(
     outcome.ok ? '' : outcome.refusal.detail,
-    'this site has no queue nihgt; it has normal',
+    'queue nihgt does not exist at this site; available queues: normal',
   )
 })
 
@@ -95,8 +95,11 @@ t('[QUEUE-5] room is what the limits leave, with the reason when there is none',
   assert.equal(room({}, 500, 500).tasks, 1_000)
   assert.equal(room({ tasks: 10 }, 7, 0).tasks, 3)
   assert.equal(room({ tasks: 10, tasksPerUser: 5 }, 7, 4).tasks, 1)
-  assert.match(room({ tasks: 10 }, 12, 0).why, 'has 12 tasks under way')
-  assert.match(room({ tasksPerUser: 5 }, 12, 5).why, 'ada has 5 tasks')
+  assert.match(room({ tasks: 10 }, 12, 0).why, 'has reached its task limit (12 active)')
+  assert.match(
+    room({ tasksPerUser: 5 }, 12, 5).why,
+    'ada has reached the per-user task limit of queue normal (5 active)',
+  )
   const closed = room({ hours: hours('tue') }, 0, 0)
   assert.equal([closed.tasks, closed.wait?.untilEpochMs], [0, at(1, 0)])
 })

@@ -173,7 +173,7 @@ requirements('[REQ-4] names and types are checked before any site is looked at',
     ['core_total > 4', "unknown name 'core_total'; did you mean cores_total?"],
     ['frobs > 4', "unknown name 'frobs'"],
     ['cores_total == "4"', 'no such overload: int == string'],
-    ['cores_total', 'expected an expression that is true or false, this one gives int'],
+    ['cores_total', 'expected an expression of type bool, got int'],
     ['os + 1 == "x"', 'no such overload: string + int'],
   ]
   for (const [text, detail] of cases) {
@@ -183,7 +183,7 @@ requirements('[REQ-4] names and types are checked before any site is looked at',
 
 requirements('a site that does not publish what is needed is unknown, not true or false', () => {
   const asked = assert.accepted(compileRequirement('cpu_model == "x"'))
-  assert.equal(refusal(asked(site), 'missing').detail, 'no cpu_model is published')
+  assert.equal(refusal(asked(site), 'missing').detail, 'the site does not publish cpu_model')
   const key = assert.accepted(compileRequirement('software["python"] == "3"'))
   assert.equal(refusal(key(site), 'missing').detail, 'No such key: python')
   assert.ok(meets('cpu_model == "x" || cores_total > 1'), 'what is not needed may be absent')

@@ -117,10 +117,10 @@ t('[RUN-2] what the site lost or refused is placed again, whatever else is said 
   }
   const words: readonly (readonly [Partial<TaskReport>, string])[] = [
     [{ how: 'lost' }, 'the site lost the task'],
-    [{ how: 'refused' }, 'the site could not start it'],
+    [{ how: 'refused' }, 'the site could not start the task'],
     [{ how: 'lost', detail: 'node down' }, 'node down'],
     [{ how: 'refused', detail: 'no such partition' }, 'no such partition'],
-    [{ tree: '', detail: 'not shown' }, 'nothing came of its output'],
+    [{ tree: '', detail: 'not shown' }, 'the site returned no output'],
   ]
   for (const [change, detail] of words) {
     assert.equal(verdictOf(report(change)), { kind: 'again', detail })
@@ -157,7 +157,7 @@ t('[RUN-2] a task that is lost every time is tried five times in all', () => {
   assert.equal(limits.taskAttempts, 5)
   const [[, task] = []] = [...view(home!).entries('homeTasks')]
   assert.equal(task?.state, 'failed')
-  assert.match(task?.detail ?? '', 'gave up after 5 attempts')
+  assert.match(task?.detail ?? '', 'failed after 5 attempts')
 })
 
 t('[RUN-3] a task is done only if it exited 0 and left every output it promised', () => {
@@ -181,7 +181,7 @@ t('[RUN-3] why a task failed, the first reason of several', () => {
       {
         kind: 'failed',
         reason: 'walltime',
-        detail: 'killed at its walltime',
+        detail: 'killed: walltime limit exceeded',
       },
     ],
     [
@@ -189,12 +189,12 @@ t('[RUN-3] why a task failed, the first reason of several', () => {
       {
         kind: 'failed',
         reason: 'memory',
-        detail: 'killed for using more memory than it asked for',
+        detail: 'killed: memory limit exceeded',
       },
     ],
     [
       { ...all, tree: '' },
-      { kind: 'again', detail: 'nothing came of its output' },
+      { kind: 'again', detail: 'the site returned no output' },
     ],
     [all, { kind: 'failed', reason: 'exit_code', detail: 'exit code 3' }],
     [
@@ -202,7 +202,7 @@ t('[RUN-3] why a task failed, the first reason of several', () => {
       {
         kind: 'failed',
         reason: 'missing_output',
-        detail: 'promised outputs are not there: a, b',
+        detail: 'missing output files: a, b',
       },
     ],
     [
@@ -210,7 +210,7 @@ t('[RUN-3] why a task failed, the first reason of several', () => {
       {
         kind: 'failed',
         reason: 'missing_output',
-        detail: 'promised outputs are not there: a, b, c, d, e',
+        detail: 'missing output files: a, b, c, d, e',
       },
     ],
     [{}, { kind: 'done' }],

@@ -111,7 +111,7 @@ t('a record of another day, count, place or content opens nothing', () => {
   say(at, { kind: 'digest', to: '*', at: start, day: day + 1, count: 5, root: said })
   const [opened, findings] = audit(at, documents)
   assert.equal([opened, findings.length], [1, 5])
-  assert.match(findings[0]!, /^I13 .*it is of day/)
+  assert.match(findings[0]!, /^I13 .*it is for day/)
   const [first] = documents
   const changes: Partial<DigestDocument>[] = [
     { index: 1 },

@@ -47,9 +47,9 @@ t('[MEMBER-1] a token that was changed, cut or recoded is refused', () => {
   const body = text.slice(joinTokenPrefix.length)
   const said = (changed: string): string =>
     assert.refused(parseJoinToken(changed), 'malformed').detail
-  assert.equal(said('hello'), 'expected a text that starts with gridnode-join-v1.')
-  assert.match(said(`gridnode-join-v2.${body}`), 'starts with gridnode-join-v1.')
-  const broken = 'it is cut short or changed; copy it whole, on one line'
+  assert.equal(said('hello'), 'expected the prefix gridnode-join-v1.')
+  assert.match(said(`gridnode-join-v2.${body}`), 'the prefix gridnode-join-v1.')
+  const broken = 'it is truncated or modified; copy the entire token on one line'
   for (const changed of [
     `${text}=`,
     `${text}\n`,

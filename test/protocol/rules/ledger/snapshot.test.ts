@@ -206,8 +206,12 @@ t('no other text is read', () => {
   const cases: [string, string, RegExp][] = [
     ['no newline', text.slice(0, -1), /newline/],
     ['no header', joined(lines.slice(1)), /first line/],
-    ['a line twice', joined([...lines, lines.at(-1)!]), /follow/],
-    ['out of order', joined([lines[0]!, ...lines.slice(1).reverse()]), /follow/],
+    ['a line twice', joined([...lines, lines.at(-1)!]), /a duplicate or out of order/],
+    [
+      'out of order',
+      joined([lines[0]!, ...lines.slice(1).reverse()]),
+      /a duplicate or out of order/,
+    ],
     ['no head', joined(lines.filter((line) => !line.startsWith('["head"'))), /one head/],
     ['another table', joined([...lines, '["zzz","a",{}]']), /table/],
     ['a space', joined([lines[0]!, lines[1]!.replace(',', ', '), ...lines.slice(2)]), /line 2/],

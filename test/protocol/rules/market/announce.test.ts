@@ -189,7 +189,7 @@ t('[ANNOUNCE-2] a site without a connection is not asked', () => {
 t('[ANNOUNCE-17] a site whose offer has no core for a task takes no new work', () => {
   const offer = { ...goodOffer(), cores_per_task_max: 0 }
   const found = ineligibilityOf(goodJob, undefined, microcredits(100n), candidate({ offer }))
-  assert.equal(found, { reason: 'draining', detail: 'the site takes no new work' })
+  assert.equal(found, { reason: 'draining', detail: 'the site is not accepting new tasks' })
 })
 
 t('[ANNOUNCE-6] a requirement that is not true is shown with what the site has instead', () => {
@@ -205,7 +205,7 @@ t('[ANNOUNCE-6] a requirement that is not true is shown with what the site has i
   )
   assert.equal(found, {
     reason: 'requirements',
-    detail: `not true here: ${requirements}; sandbox = none, cores_total = 8`,
+    detail: `requirement not met: ${requirements}; sandbox = none, cores_total = 8`,
   })
 })
 

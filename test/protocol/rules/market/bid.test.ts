@@ -159,7 +159,7 @@ t('[BID-8] the inputs fit with something to spare: a script and its output need 
 t('[BID-9] neither a free slot nor room in the queue; one of them is enough', () => {
   const none = { coresFree: 1, queueCores: 0 }
   const busy = considerAnnouncement(goodCall(), standing(none))
-  assert.match(detailOf(busy, 'busy'), /1 of 16 cores free.*within 1m30s/)
+  assert.match(detailOf(busy, 'busy'), /1 of 16 cores are free.*within 1m30s/)
   assert.equal(reasonFor({}, { ...none, coresFree: 2 }), 'room')
   assert.equal(reasonFor({}, { ...none, queueCores: 2 }), 'room')
   // One wider than the queue waits alone.

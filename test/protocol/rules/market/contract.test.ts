@@ -119,7 +119,7 @@ const otherTerms: readonly Partial<ContractOffer>[] = [
 t('[CONTRACT-1] a host agrees only to the very terms of its bid', () => {
   for (const change of otherTerms) {
     const why = disagreement({ ...terms, ...change }, openBid, now)
-    assert.equal(why, 'the terms are not those of the bid', JSON.stringify(change))
+    assert.equal(why, 'the terms do not match the bid', JSON.stringify(change))
   }
 })
 
@@ -144,11 +144,7 @@ t('[CONTRACT-1] only while the bid is valid', () => {
 })
 
 t('[CONTRACT-1] of several reasons the first in order is given', () => {
-  const reasons = [
-    'no such bid is open',
-    'the bid has expired',
-    'the terms are not those of the bid',
-  ]
+  const reasons = ['no matching open bid', 'the bid has expired', 'the terms do not match the bid']
   for (const absent of ['not', 'unknown', 'other note']) {
     for (const expired of [false, true]) {
       for (const change of [{}, ...otherTerms]) {

@@ -26,10 +26,10 @@ t('[GUEST-1] a task is taken when its whole walltime ends in time, and else told
   const why = (day: number, time: number, walltime: number): string | undefined =>
     guestBlocker(rules, walltime, at(day, time))
   assert.equal(why(1, 4, 3 * hour), undefined)
-  assert.equal(why(1, 4, 4 * hour), 'guests until 08:00: 3h59m left')
-  assert.equal(why(1, 12, 60), 'guests from 18:00 on')
+  assert.equal(why(1, 4, 4 * hour), 'guest hours end at 08:00: 3h59m left')
+  assert.equal(why(1, 12, 60), 'guest hours start at 18:00')
   assert.equal(why(4, 20, 50 * hour), undefined, 'from Friday evening to the end of Sunday')
-  assert.equal(why(4, 20, 60 * hour), 'guests until mon 00:00: 2d3h left')
+  assert.equal(why(4, 20, 60 * hour), 'guest hours end at mon 00:00: 2d3h left')
   assert.equal(guestBlocker({ ...rules, hours: [] }, 10 ** 7, at(1, 12)), undefined)
 })
 

@@ -45,7 +45,7 @@ t('[AWARD-7] the first price above its ceiling is named; one at it is not above'
   assert.equal(tooExpensive({ core_hour: cr(3), gpu_hour: cr(20), task: cr(1) }, asked), undefined)
   assert.equal(
     tooExpensive({ core_hour: cr(2.4), gpu_hour: cr(1) }, asked),
-    'asks 3.00 a core-hour',
+    'charges 3.00 per core-hour',
   )
-  assert.equal(tooExpensive({ gpu_hour: cr(15) }, asked), 'asks 20.00 a GPU-hour')
+  assert.equal(tooExpensive({ gpu_hour: cr(15) }, asked), 'charges 20.00 per GPU-hour')
 })

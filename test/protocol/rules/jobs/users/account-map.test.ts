@@ -53,13 +53,13 @@ t('[ACCOUNT-1] the first rule that matches counts', () => {
     'b.example * * = {user}',
   ])
   assert.equal(account(map, owner('ada', 'physics')), 'ada_at_a')
-  const refused = 'eve of a.example, physics has no account here'
+  const refused = 'eve of a.example, physics has no account at this site'
   assert.equal(account(map, owner('eve', 'physics')), refused)
   assert.equal(account(map, owner('bob', 'physics')), 'phys')
   assert.equal(account(map, owner('bob', '', b)), 'bob')
-  assert.equal(account(map, owner('root', '', b)), 'root is no name of an account here')
-  assert.equal(account(map, owner('A.b', '', b)), 'A.b is no name of an account here')
-  assert.equal(account(map, owner('bob')), 'bob of a.example has no account here')
+  assert.equal(account(map, owner('root', '', b)), 'root is not a valid account name at this site')
+  assert.equal(account(map, owner('A.b', '', b)), 'A.b is not a valid account name at this site')
+  assert.equal(account(map, owner('bob')), 'bob of a.example has no account at this site')
 })
 
 t('[ACCOUNT-3] an account of the pool has one owner at a time', () => {
@@ -68,7 +68,7 @@ t('[ACCOUNT-3] an account of the pool has one owner at a time', () => {
   assert.equal(account(map, owner('ada'), { had: undefined, taken: new Set(['g1']) }), 'g2')
   assert.equal(
     account(map, owner('ada'), { ...nobodyElse, taken: new Set(['g1', 'g2']) }),
-    'all accounts of the pool are in use',
+    'all pool accounts are in use',
   )
 })
 
@@ -88,7 +88,7 @@ t('what is no rule is refused with what was expected', () => {
   for (const [line, expected] of [
     ['', 'expected HOME USER PROJECT = ACCOUNT'],
     ['* * = x', 'expected HOME USER PROJECT'],
-    ['A_B * * = x', 'the name of a site'],
+    ['A_B * * = x', 'expected a site name'],
     ['* a/b * = x', 'a user'],
     ['* * a/b = x', 'a project'],
     ['* * * = Root:', 'an account'],

@@ -24,7 +24,7 @@ for (const type of ['ed25519', 'ecdsa', 'rsa']) {
     for (let end = key.indexOf(' ') + 2; end < key.length; end++) {
       assert.match(refusalOf(key.slice(0, end)), 'truncated')
     }
-    assert.match(refusalOf(`from="a.example",no-pty ${line}`), 'options of authorized_keys')
+    assert.match(refusalOf(`from="a.example",no-pty ${line}`), 'authorized_keys options')
     assert.match(refusalOf(line + line), 'expected one SSH key, got 2')
     assert.match(refusalOf(readFileSync(path, 'utf8')), 'private key')
     const putty = execFileSync('ssh-keygen', ['-e', '-f', `${path}.pub`], { encoding: 'utf8' })
