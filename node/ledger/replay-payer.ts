@@ -156,7 +156,7 @@ async function replayed(
     }
   }
   const { error } = known
-  if (error !== '') return { ...refused(`the ledger of ${home}, ${error}`), isOther: true }
+  if (error !== '') return { ...refused(`the ledger of ${home}: ${error}`), isOther: true }
   const { size, root } = replay.head()
   if (size === head.size) known.roots = [...known.roots, { size, root }].slice(-homesMax)
   const reached = known.roots.find((one) => one.size === head.size)

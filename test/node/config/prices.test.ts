@@ -124,7 +124,7 @@ t('each fault names its key, what was expected and what came', () => {
   const homes = Array.from({ length: 16 }, (_, at) => `"site-${at}.example"`).join()
   assert.equal(
     fault(rows(16, `homes = [${homes}]`)),
-    'price: the list takes 6.2 KiB in offers, ' +
+    'price: the price list takes 6.2 KiB in an offer, ' +
       'but the limit is 4 KiB; use shorter names or fewer homes',
   )
 })

@@ -161,7 +161,10 @@ t('refuses with a stable word and says what was expected', async (ctx) => {
     await said('GET', '/v1/jobs?stat=all'),
     '400 malformed: expected state, user, limit, got stat',
   )
-  assert.match(await said('GET', '/v1/jobs?state=all&state=open'), '400 malformed: expected state')
+  assert.match(
+    await said('GET', '/v1/jobs?state=all&state=open'),
+    '400 malformed: parameter state is specified more than once',
+  )
   assert.match(await said('GET', '/v1/info?state=all'), '400 malformed: expected no parameters')
   assert.equal(server.counters()['api_refused_not_found'], 2)
   assert.equal(server.counters()['api_refused_malformed'], 3)
@@ -188,7 +191,7 @@ t('refuses a body beyond its bound, whether its length is stated or not', async 
   assert.equal(continued, false)
   polite.destroy()
   const useless = await ask('GET', '/v1/info', 'a body', { 'content-length': 6 })
-  assert.match(useless.error, 'too_large: expected no body')
+  assert.match(useless.error, 'too_large: this request does not accept a body')
   const most = new Uint8Array(limits.chunkBytes)
   assert.equal((await ask('PUT', `/v1/chunks/${sha256Hex(most)}`, most)).status, 204)
   const asking = { 'content-length': 1, expect: '100-continue' }
@@ -216,7 +219,7 @@ t('hides what failed inside and tells the log', async (ctx) => {
   const impatient = await run(ctx, { responseMs: 200 })
   assert.match((await impatient.ask('POST', '/v1/jobs', 'slow')).error, 'timeout: ')
   const latin = await ask('POST', '/v1/jobs', Buffer.from([0xff]))
-  assert.match(latin.error, 'malformed: expected UTF-8')
+  assert.match(latin.error, 'malformed: the body is not valid UTF-8')
 })
 
 t('ends a stream when its client goes away', async (ctx) => {
@@ -346,7 +349,7 @@ t('makes the socket over what a crash left, and not over a live one', async (ctx
   const logger = createLogger({ sink, level: 'error', readable: true, linesPerSecondMax: 1 })
   const gate = socketGate({ isAdmin: true })
   const again = { socketPath: path, socketMode: 0o660, gate, endpoints, node, logger }
-  await assert.rejects(startServer(again), /another process serves .*node.sock; stop it/)
+  await assert.rejects(startServer(again), /another process is listening on .*node.sock; stop it/)
   assert.ok(existsSync(path))
   await server.stop()
   await server.stop()

@@ -107,7 +107,7 @@ t('a receipt under an older head of this log, and under none of another', async 
   assert.equal(await live.receipt(5, note), undefined)
   const [other] = federation('other.example') as [TestSite]
   const { note: foreign } = await (await open(other, ctx.tmp())).checkpoint()
-  await assert.rejects(live.receipt(0, foreign), /a head that home\.example\/gridnode.* signed/)
+  await assert.rejects(live.receipt(0, foreign), /a checkpoint signed by home\.example\/gridnode/)
   await assert.rejects(live.receipt(0, note.replace('\n5\n', '\n6\n')), /a checkpoint signed by/)
 })
 
@@ -153,7 +153,7 @@ t('nothing is signed in quarantine, not even what was signed before', async (ctx
   why = 'a peer holds more of it'
   grow(at, 1)
   for (const refused of [live.checkpoint(), live.receipt(0), live.file('checkpoint')]) {
-    await assert.rejects(refused, /signs no checkpoint: a peer holds more of it/)
+    await assert.rejects(refused, /cannot sign a checkpoint: a peer holds more of it/)
   }
   assert.equal(readMark(join(folder, 'ledger.mark'))?.size, 4)
   why = undefined

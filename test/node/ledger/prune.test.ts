@@ -114,9 +114,9 @@ t('each thing that is missing keeps the entries', async (ctx) => {
   rmSync(bundle)
   await refused({}, /the mirror lacks/)
   const none = openSnapshotFiles(join(folder, 'none'))
-  await assert.rejects(examinePrune(store, none, wish), /no snapshot exists at or above entry 256/)
+  await assert.rejects(examinePrune(store, none, wish), /no snapshot at or above entry 256/)
   none.write(snapshots.sizes()[0]!, 'gridnode/v1/book\n')
-  await assert.rejects(examinePrune(store, none, wish), /no snapshot exists at or above/)
+  await assert.rejects(examinePrune(store, none, wish), /no snapshot at or above/)
 })
 
 t('a pruned log verifies from its snapshot on, an older mirror from the beginning', async (ctx) => {

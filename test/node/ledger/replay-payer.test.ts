@@ -112,7 +112,10 @@ t('books of a size that no honest home has are not kept in memory', async () => 
     say(home, { kind: 'digest', to: '*', at: start, day: n, count: 0, root: hashOf('day') })
   }
   grow(home, host, 1)
-  assert.match((await payers.upTo(home.name, headOf(home), never)).detail, /more than 12 records/)
+  assert.match(
+    (await payers.upTo(home.name, headOf(home), never)).detail,
+    /more than 12 open records/,
+  )
 })
 
 t('who begins anew pays nobody with an allocation before all have closed', async () => {

@@ -229,7 +229,10 @@ t('one other clock that is off is the fault of that site, most of them are ours'
     healthOf(factsOf(one)).findings[0]!.text,
     /^this machine's clock is 1m30s behind that of s/,
   )
-  assert.match(healthOf(factsOf(most)).findings[0]!.text, 'of this machine is 1m30s behind most')
+  assert.match(
+    healthOf(factsOf(most)).findings[0]!.text,
+    "this machine's clock is 1m30s behind most",
+  )
 })
 
 t('a job that waits for its host is no finding', () => {

@@ -19,7 +19,7 @@ t('a job that only its home runs has none, and a job elsewhere has', async () =>
     assert.equal(lines.length > 0, place === 'remote')
     assert.match(
       missing.join(),
-      place === 'home' ? /^job \w+ did not run at another site/ : /metered/,
+      place === 'home' ? /^job \w+ did not run at another site/ : /metering records/,
     )
   }
 })
