@@ -33,8 +33,11 @@ t('a huge script, input or expression is refused before it is read', async (ctx)
   truncateSync(huge, 30 * 2 ** 30)
   const refusal = async (command: string, ...args: string[]): Promise<string> =>
     (await run(ctx, [command, '--dir', directory, ...args])).err.replaceAll(/\s+/g, ' ')
-  assert.match(await refusal('submit', huge), 'has 30 GiB, at most 1 MiB')
-  assert.match(await refusal('submit', '--in', huge, '--', 'true'), 'stores at most 20 GiB')
+  assert.match(await refusal('submit', huge), 'is too large (30 GiB, limit 1 MiB)')
+  assert.match(
+    await refusal('submit', '--in', huge, '--', 'true'),
+    "exceeds this site's limit of 20 GiB",
+  )
   assert.match(await refusal('offers', '--where', 'a'.repeat(30_000)), 'at most 4096 bytes')
   const long = await refusal('submit', '--require', 'a'.repeat(40_000), '--', 'true')
   assert.ok(long.includes('at most 4096 bytes') && long.length < 400, long.slice(0, 400))
@@ -47,16 +50,19 @@ t('a config beyond a limit names the limit, in a short message', () => {
     'at most 10000 users, got 20000',
   )
   assert.match(configFaults(repeated(5_000, (at) => `[price.p${at}]\n`)), 'at most 16 prices')
-  assert.match(configFaults(`${repeated(90_000, (at) => `[s${at}]\n`)}[site]\n`), 'line 1 already')
+  assert.match(
+    configFaults(`${repeated(90_000, (at) => `[s${at}]\n`)}[site]\n`),
+    'already defined on line 1',
+  )
   assert.match(configFaults(`${'a.'.repeat(100_000)}a = 1\n`), 'network.a: unknown key')
   const many = configFaults(repeated(50_000, (at) => `k${at} = 1\n`))
-  assert.match(many, 'more than 20 problems')
+  assert.match(many, 'more than 20 errors')
   assert.equal(many.split('\n').length, 21)
 })
 
 t('a name with a dot is said to need quotes', () => {
   for (const text of ['[credit.limits]\nb.example = "5 cr"\n', '[person.ada.lovelace]\n']) {
-    assert.match(configFaults(text), 'a name with a dot needs quotes')
+    assert.match(configFaults(text), 'a name that contains a dot must be quoted')
   }
 })
 
@@ -67,7 +73,7 @@ t('a script with a byte order mark or CR line ends is refused with the fix', () 
   }
   assert.match(fault('\ufeff#!/bin/sh\ntrue\n'), 'byte order mark')
   assert.match(fault('\ufeff#PBS -l walltime=1:00\ntrue\n'), 'byte order mark')
-  assert.match(fault('#!/bin/sh\r#SBATCH -t 5\rtrue\r'), '(CR) alone')
+  assert.match(fault('#!/bin/sh\r#SBATCH -t 5\rtrue\r'), 'bare carriage return (CR)')
   assert.equal(fault('#!/bin/sh\nprintf "a\rb"\n'), '')
 })
 

@@ -76,7 +76,7 @@ async function startedSite(ctx: Context): Promise<Started> {
   const listen = ['--listen', '/ip4/127.0.0.1/tcp/0']
   const made = await alice.run('init', '--found', 'trial', ...listen, '--cores', '2', 'a.example')
   assert.equal([made.code, made.err], [0, ''])
-  assert.match(made.out, /^site a\.example made in .*\nfederation [0-9a-f]{64}\n/)
+  assert.match(made.out, /^site a\.example created in .*\nfederation [0-9a-f]{64}\n/)
   const node = alice.begin('start')
   await eventually(async () => (await alice.run('status')).code === 0, {
     unless: exitOf(node.child),
@@ -117,7 +117,7 @@ wc -w < texts/$GRIDNODE_TASK_ID > counts/words
   assert.equal(log, { code: 0, out: 'counts 1\n', err: '' })
   const none = await alice.run('logs', job!.job, '--task', '7')
   assert.equal([none.code, none.out], [1, ''])
-  assert.match(none.err, 'has no task 7, only 0-1')
+  assert.match(none.err, 'has no task 7; its tasks are 0-1')
   assert.match((await alice.run('why', job!.job)).out, /^ {2}1 +a\.example /m)
   const [offer] = await alice.json<OfferRow[]>('offers', '--where', 'cores_total == 2')
   assert.equal([offer?.site, offer?.own], ['a.example', true])
@@ -144,7 +144,7 @@ site('passes on how jobs fail, cancels them, and refuses a second start', async 
   ])
   assert.equal([failed.code, second.code, again.code], [9, 1, 1])
   assert.match(failed.err, 'task 0 failed at a.example, exit code 9')
-  assert.match(again.err, 'is the data directory of a site already')
+  assert.match(again.err, 'is already the data directory of a site')
   assert.match(second.err, alice.directory)
   const long = await alice.run('submit', '--quiet', '--', 'sleep', '600')
   const job = long.out.trim()

@@ -233,7 +233,7 @@ launcher('uses the Node on the PATH when the installed one does not start, or sa
     writeFileSync(onPath, '#!/bin/sh\necho 22\n')
     const { code, err } = sh(at, '"$ROOT/cli/gridnode" status')
     assert.equal(code, 1)
-    assert.match(err, /of version 22.\nThe installed Node does not start here: /)
+    assert.match(err, /\(version 22\).\nThe bundled Node does not run on this machine: /)
     assert.match(err, reason)
   }
 })

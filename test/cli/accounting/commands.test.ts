@@ -68,10 +68,10 @@ b.example       owed to us    0.00     0.00      0.00     0.00    -0.35
                 owed by us    0.35     0.00      0.00     0.15
 c.example       owed to us    0.20     0.00      0.00     0.00     0.20
                 owed by us    0.00     0.00      0.00     0.00
-in all          owed to us    0.20     0.00      0.00     0.00    -0.15
+total           owed to us    0.20     0.00      0.00     0.00    -0.15
                 owed by us    0.35     0.00      0.00     0.15
 
-agreed is accepted and not settled; a positive balance is owed to this site
+agreed: accepted but not settled; a positive balance is owed to this site
 
 DEBTOR     CREDITOR        AGE  DUE         OVERDUE
 a.example  b.example  259 days  2025-07-30     0.35
@@ -126,7 +126,7 @@ t('balance: nothing owed', async (ctx) => {
     ),
   }
   const { out } = await run(ctx, ['balance', '--dir', await nodeOf(ctx, lonely)])
-  assert.equal(out, 'c.example owes nobody and is owed by nobody.\n')
+  assert.equal(out, 'c.example has no balances with other sites.\n')
 })
 
 t('netting: a circle, and the statements that would settle it', async (ctx) => {
@@ -135,10 +135,10 @@ t('netting: a circle, and the statements that would settle it', async (ctx) => {
   assert.equal(shown.code, 0)
   assert.match(shown.out, '0.20 cr  a.example owes b.example owes c.example owes a.example\n')
   assert.match(shown.out, /a\.example: settle, offer, to b\.example: 0\.20 cr, payer author, ref/)
-  assert.match(shown.out, '1 circle, 0.60 cr of 3 debts would go')
+  assert.match(shown.out, '1 cycle would clear 0.60 cr of 3 debts')
   const two = [join(folder, 'a.example'), join(folder, 'b.example')]
   const less = await run(ctx, ['balance', '--netting', '--from', two[0]!, two[1]!])
-  assert.match(less.out, 'no circle among 1 debt: nothing to settle together')
+  assert.match(less.out, 'no cycle among 1 debt: nothing to net')
 })
 
 t('invoice: text, from any of the two ledgers', async (ctx) => {
@@ -146,7 +146,7 @@ t('invoice: text, from any of the two ledgers', async (ctx) => {
   const args = ['invoice', 'b.example', '--from', join(folder, 'a.example')]
   const { out, code } = await run(ctx, args, wide)
   assert.equal(code, 0)
-  assert.match(out, 'account of a.example with b.example, all of the ledger (UTC)\n')
+  assert.match(out, 'account of a.example with b.example, entire ledger (UTC)\n')
   assert.match(out, /^ +13 {2}2025-06-15 17:06:40Z .* 3 +1800 +0 +0\.50 +12 {2}[0-9a-f]{12}$/m)
   assert.match(out, /23 {2}2025-06-15 19:06:40Z {2}a\.example {2}paid +0\.15 {2}bank <7> & "co"/)
   assert.match(out, /closing balance +-0\.35 cr\n/)
@@ -199,7 +199,7 @@ t('invoice: HTML is escaped, without scripts or anything loaded', async (ctx) =>
   const { out } = await run(ctx, args)
   assert.match(out, /^<!DOCTYPE html>\n<html lang="en">\n/)
   assert.match(out, 'bank &lt;7&gt; &amp; &quot;co&quot;')
-  assert.match(out, 'After: a.example owes b.example')
+  assert.match(out, 'Closing balance: a.example owes b.example')
   assert.ok(!/<script|<link|<img|src=|href=|url\(|@import|https?:/.test(out), 'nothing is loaded')
   assert.equal(unclosed(out.slice(out.indexOf('<html'))), [])
   const css = /<style>(.*)<\/style>/.exec(out)?.[1] ?? ''
@@ -298,8 +298,8 @@ t('reputation: each given ledger in turn, with the entries that made it', async 
     wide,
   )
   assert.equal(code, 0)
-  assert.match(out, /^b\.example as a\.example sees it, 2025-06-16 00:00:00Z\n {2}score {3}521 of/)
-  assert.match(out, /b\.example as c\.example sees it/)
+  assert.match(out, /^b\.example as seen by a\.example, 2025-06-16 00:00:00Z\n {2}score {3}521 of/)
+  assert.match(out, /b\.example as seen by c\.example/)
   assert.match(out, /^a\.example +13 {2}[0-9a-f]{12} {2}[0-9a-f]{12} {2}host {2}delivered +0\.50 /m)
 })
 
@@ -349,7 +349,7 @@ t('reputation: an open challenge halves what the node says', async (ctx) => {
   const { out } = await run(ctx, [...args, await nodeOf(ctx, b, a.name)])
   assert.match(before.out, /score {3}512 of/)
   assert.match(out, /score {3}256 of/)
-  assert.match(out, 'halved: others were shown a head')
+  assert.match(out, 'halved: it has not proven that a head shown to others')
 })
 
 t('what is wrong is refused, and says what was expected', async (ctx) => {
@@ -357,33 +357,41 @@ t('what is wrong is refused, and says what was expected', async (ctx) => {
   const [a, b] = [join(folder, 'a.example'), join(folder, 'b.example')]
   const node = await nodeOf(ctx, threeSites().a)
   const cases: readonly (readonly [args: readonly string[], code: number, words: string])[] = [
-    [['invoice'], 2, "expected a site's name such as b.example, got nothing"],
-    [['invoice', 'B_'], 2, "expected a site's name such as b.example, got 'B_'"],
+    [['invoice'], 2, 'expected a site name such as b.example, got nothing'],
+    [['invoice', 'B_'], 2, "expected a site name such as b.example, got 'B_'"],
     [['invoice', 'b.example', '-p', '2025'], 2, '--period: expected a month such as 2026-03'],
     [
       ['invoice', 'b.example', '-f', 'pdf'],
       2,
       "expected text, json, csv, html, ur, apel, got 'pdf'",
     ],
-    [['invoice', 'b.example', '-f', 'ur', '--json'], 2, 'exclude each other'],
+    [['invoice', 'b.example', '-f', 'ur', '--json'], 2, 'are mutually exclusive'],
     [['invoice', 'b.example', 'c.example'], 2, 'expected one site, got b.example c.example'],
-    [['invoice', 'b.example', '--from', b], 2, 'only the ledger of b.example itself was given'],
-    [['invoice', 'b.example', '--from', folder], 2, 'say with --as SITE whose account it is'],
-    [['invoice', 'b.example', '--as', 'b.example', '--from', folder], 2, 'no account with itself'],
-    [['invoice', 'z.example', '--from', a], 1, 'known are a.example, b.example, c.example'],
-    [['invoice', 'b.example', '--as', 'z.example', '--from', a], 2, 'its ledger was not given'],
-    [['balance', '--netting'], 2, '--netting needs the ledgers of the sites'],
-    [['balance', 'z.example', '--from', a], 1, 'knows no site z.example'],
+    [['invoice', 'b.example', '--from', b], 2, 'only the ledger of b.example was specified'],
+    [['invoice', 'b.example', '--from', folder], 2, 'select one with --as SITE'],
+    [['invoice', 'b.example', '--as', 'b.example', '--from', folder], 2, 'cannot invoice itself'],
+    [['invoice', 'z.example', '--from', a], 1, 'known sites: a.example, b.example, c.example'],
+    [
+      ['invoice', 'b.example', '--as', 'z.example', '--from', a],
+      2,
+      'the ledger of this site was not specified',
+    ],
+    [['balance', '--netting'], 2, '--netting requires the ledgers of the sites'],
+    [['balance', 'z.example', '--from', a], 1, 'site z.example not found'],
     [['balance', 'a.example', 'b.example'], 2, 'expected one site'],
-    [['reputation', 'a.example', '--from', a], 2, 'expected that of another site, too'],
-    [['reputation', 'a.example', '--dir', node], 2, 'a.example is this site itself'],
-    [['invoice', 'a.example', '--dir', node], 2, 'a.example is this site itself'],
-    [['balance', '--as', 'b.example', '--dir', node], 2, 'give its export with --from DIR'],
-    [['reputation', 'a.example', '--as', 'a.example', '--from', a], 2, 'does not judge itself'],
-    [['reputation', 'z.example', '--from', a], 1, 'knows no site z.example'],
-    [['reputation', 'b.example', '--at', 'soon'], 2, '--at: expected a day such as 2026-03-01'],
+    [['reputation', 'a.example', '--from', a], 2, 'the ledger of another site is also required'],
+    [['reputation', 'a.example', '--dir', node], 2, 'a.example is the local site'],
+    [['invoice', 'a.example', '--dir', node], 2, 'a.example is the local site'],
+    [['balance', '--as', 'b.example', '--dir', node], 2, 'specify its export with --from DIR'],
+    [
+      ['reputation', 'a.example', '--as', 'a.example', '--from', a],
+      2,
+      'cannot be its own observer',
+    ],
+    [['reputation', 'z.example', '--from', a], 1, 'site z.example not found'],
+    [['reputation', 'b.example', '--at', 'soon'], 2, '--at: expected a date such as 2026-03-01'],
     [['reputation', 'b.example', '-n', 'x'], 2, '--limit: expected a number from 0 to 9999'],
-    [['invoice', 'b.example', '--from', join(folder, 'none')], 1, 'is no ledger'],
+    [['invoice', 'b.example', '--from', join(folder, 'none')], 1, 'is not a ledger'],
   ]
   for (const [args, code, words] of cases) {
     const found = await run(ctx, args)
@@ -406,7 +414,7 @@ t('nothing is computed from an export that does not verify', async (ctx) => {
   ]) {
     const found = await run(ctx, [...args, '--from', folder])
     assert.equal([found.code, found.out], [1, ''])
-    assert.match(found.err, /nothing is computed from ledgers that do not verify: a\.example entry/)
+    assert.match(found.err, /ledger verification failed: a\.example entry/)
   }
   const json = await run(ctx, ['balance', '--json', '--netting', '--from', folder])
   assert.equal((JSON.parse(json.err) as { error: { code: string } }).error.code, 'unverified')

@@ -46,12 +46,12 @@ t('an export that changes between verification and reading is refused', async (c
   writeFileSync(file, bytes)
   await assert.rejects(
     walkLedger(reader(), book!, () => undefined),
-    /was changed while it was read/,
+    /changed while it was being read/,
   )
   rmSync(file)
   await assert.rejects(
     walkLedger(reader(), book!, () => undefined),
-    /give an export that was not pr/,
+    /use an export that has not been pr/,
   )
 })
 

@@ -15,7 +15,7 @@ t('months and days', () => {
   assert.equal(leap.untilEpochMs - leap.fromEpochMs, 2 * day)
   assert.equal(periodText(leap), '2024-02-28 to 2024-02-29')
   assert.equal(periodText(march), '2026-03-01 to 2026-03-31')
-  assert.equal([parsePeriod(undefined), periodText(allTime)], [allTime, 'all of the ledger'])
+  assert.equal([parsePeriod(undefined), periodText(allTime)], [allTime, 'entire ledger'])
   assert.equal(parseDay('1970-01-01'), 0)
 })
 
@@ -34,7 +34,7 @@ t('what is no period says what was expected', () => {
     '2026-03-01..2026-03-02..2026-03-03',
     '2026-03-01...2026-03-02',
   ]) {
-    assert.throws(() => parsePeriod(text), /expected a month such as 2026-03 or days/)
+    assert.throws(() => parsePeriod(text), /expected a month such as 2026-03 or a range/)
   }
   assert.throws(() => parsePeriod('2026-03-02..2026-03-01'), /2026-03-01 is before 2026-03-02/)
   assert.equal(

@@ -21,35 +21,47 @@ usage('exits 2, does nothing, and says what was meant', async (ctx) => {
     [['status', '--opn'], 'unknown option --opn. Did you mean --open?'],
     [['submit', '--partition=a', 'x'], 'unknown option --partition. Did you mean --queue?'],
     [['submit', '--time=0', 'x'], '--time: expected a time limit such as 30 (minutes)'],
-    [['submit', '--time=5', '-t', '2h', 'x'], "--walltime is given twice: '5m' and '2h'"],
+    [
+      ['submit', '--time=5', '-t', '2h', 'x'],
+      "--walltime was specified twice with different values: '5m' and '2h'",
+    ],
     [['submit', '--cpus=x', '--', 'true'], '--cpus: expected a number of cores'],
-    [['status', '--unfinished', '--finished'], 'choose one of --unfinished and --finished'],
+    [
+      ['status', '--unfinished', '--finished'],
+      '--unfinished and --finished are mutually exclusive',
+    ],
     [['run'], "Did you mean 'submit --wait'?"],
     [['scancel'], "Did you mean 'cancel'?"],
     [['sinfo'], "Did you mean 'sites'?"],
     [['billing', 'invoce'], "unknown subcommand 'billing invoce'. Did you mean 'invoice'?"],
     [['metrics', '--json'], 'metrics does not support --json'],
     [['status', '-z'], 'unknown option -z.'],
-    [['ledger', 'credit', 'a.example', '-5'], 'expected no number below 0, got -5'],
-    [['status', '--limit'], '--limit needs a value: --limit=N'],
-    [['status', '--limit', '--open'], "--limit needs a value, got the option-like '--open'"],
-    [['status', '--open=1'], "--open takes no value, got '1'"],
-    [['status', '--limit', '5', '-n', '6'], "--limit is given twice: '5' and '6'"],
+    [['ledger', 'credit', 'a.example', '-5'], 'negative numbers are not allowed, got -5'],
+    [['status', '--limit'], '--limit requires a value: --limit=N'],
+    [
+      ['status', '--limit', '--open'],
+      "--limit requires a value, but '--open' looks like an option",
+    ],
+    [['status', '--open=1'], "--open does not take a value, got '1'"],
+    [
+      ['status', '--limit', '5', '-n', '6'],
+      "--limit was specified twice with different values: '5' and '6'",
+    ],
     [['status', '--limit', 'x'], "--limit: expected a number from 1 to 1000, got 'x'"],
-    [['status', '--open', '--ended'], 'choose one of --open and --ended'],
-    [['why'], "expected a job's id"],
+    [['status', '--open', '--ended'], '--open and --ended are mutually exclusive'],
+    [['why'], 'expected a job id'],
     [['logs', '3f2a', '--stream', 'x'], "--stream: expected stdout or stderr, got 'x'"],
-    [['cancel'], "expected a job's id"],
+    [['cancel'], 'expected a job id'],
     [['offers', '--where', ' '], '--where: the expression is empty'],
-    [['ledger', 'exprot'], "there is no 'gridnode ledger exprot'"],
+    [['ledger', 'exprot'], "unknown subcommand 'ledger exprot'"],
     [['ledger', 'export'], 'expected DIR, got nothing'],
-    [['ledger', 'credit', 'Bad_', '5'], "expected a site's name such as b.example, got 'Bad_'"],
-    [['invite', '--valid', '5'], '--valid: expected a time from 1m to 90d'],
-    [['verify'], 'expected at least one directory'],
-    [['init'], "expected one site's name"],
+    [['ledger', 'credit', 'Bad_', '5'], "expected a site name such as b.example, got 'Bad_'"],
+    [['invite', '--valid', '5'], '--expires-in: expected a duration from 1m to 90d'],
+    [['verify'], 'expected at least one ledger directory'],
+    [['init'], 'expected one site name'],
     [['init', '--cores', 'x', 'a.example'], "--cores: expected a number of cores, got 'x'"],
     [['join'], 'expected one token'],
-    [['start', 'now'], 'expected no words, got now'],
+    [['start', 'now'], "unexpected argument 'now'"],
     [['help', 'stats'], "no help for 'stats'. Did you mean 'status'?"],
     [['status', '--dir', ''], 'the data directory path is empty'],
   ]
@@ -207,9 +219,9 @@ node('that does not run gives 3 and the way to start it', async (ctx) => {
 node('is found by --dir, by GRIDNODE_DIR, and at home', async (ctx) => {
   const home = ctx.tmp()
   for (const [args, env, named] of [
-    [['--dir', 'x'], { GRIDNODE_DIR: '/elsewhere' }, 'no site at .*/x\\.'],
-    [[], { GRIDNODE_DIR: '/elsewhere' }, 'no site at /elsewhere\\.'],
-    [[], { HOME: home }, `no site at ${home}/\\.gridnode\\.`],
+    [['--dir', 'x'], { GRIDNODE_DIR: '/elsewhere' }, 'no site found in .*/x\\.'],
+    [[], { GRIDNODE_DIR: '/elsewhere' }, 'no site found in /elsewhere\\.'],
+    [[], { HOME: home }, `no site found in ${home}/\\.gridnode\\.`],
   ] as const) {
     assert.match((await run(ctx, ['status', ...args], { env })).err, new RegExp(named))
   }
@@ -217,7 +229,7 @@ node('is found by --dir, by GRIDNODE_DIR, and at home', async (ctx) => {
 
 node('that stops, answers nonsense, or breaks off is told apart', async (ctx) => {
   const stopping = await fixtureNode(ctx, {
-    'GET /v1/jobs': refused(503, 'stopping', 'the node is stopping'),
+    'GET /v1/jobs': refused(503, 'stopping', 'the daemon is stopping'),
     'GET /v1/peers': { status: 500, bytes: '<html>' },
     'GET /v1/offers': {
       write: (response) => void response.write('[', () => response.destroy()),
@@ -226,14 +238,14 @@ node('that stops, answers nonsense, or breaks off is told apart', async (ctx) =>
   })
   const ask = (name: string): ReturnType<typeof run> =>
     run(ctx, [name, '--dir', stopping.directory])
-  assert.equal(await ask('status'), { code: 3, out: '', err: 'gridnode: the node is stopping\n' })
+  assert.equal(await ask('status'), { code: 3, out: '', err: 'gridnode: the daemon is stopping\n' })
   const odd = await ask('peers')
   assert.equal(odd.code, 1)
-  assert.match(odd.err, 'the node answered 500 with what is no error of its API: <html>')
+  assert.match(odd.err, 'unexpected response from the daemon (status 500): <html>')
   const cut = await ask('offers')
   assert.equal(cut.code, 3)
-  assert.match(cut.err, 'the node ended the connection before its answer was whole')
-  assert.match((await ask('ledger')).err, 'the node answered with what is no JSON')
+  assert.match(cut.err, 'the daemon closed the connection before the response was complete')
+  assert.match((await ask('ledger')).err, "the daemon's response is not valid JSON")
 })
 
 const processes = suite('as a process')

@@ -19,15 +19,15 @@ explain('names each value with its line, and defaults as such', async (ctx) => {
   assert.match(out, /cores +4 +line 2: #SBATCH -n/)
   assert.match(out, /processes +4 +line 2: #SBATCH -n/)
   assert.match(out, /budget +\S+ cr or more +default/)
-  assert.match(out, /line 3: #SBATCH --nice: the order of jobs/)
+  assert.match(out, /line 3: #SBATCH --nice: each site sets its own scheduling policy/)
 })
 
 explain('shows what was understood of a script that is refused, without defaults', async (ctx) => {
   const lines = '#SBATCH -C knl -N 2\n#SBATCH --ntasks-per-node=4 --container=x'
   const { code, out } = await explained(ctx, lines)
   assert.equal(code, 1)
-  assert.match(out, /cannot be submitted as it is\n +line 2: #SBATCH -C: .*\n.*--container/)
-  assert.match(out, /understood all the same[^]*cores +8 +line 2/)
+  assert.match(out, /cannot be submitted\n +line 2: #SBATCH -C: .*\n.*--container/)
+  assert.match(out, /valid directives[^]*cores +8 +line 2/)
   assert.equal(/default/.test(out), false)
   const json = JSON.parse((await explained(ctx, lines, '--json')).out) as {
     size: { cores: number }
@@ -54,7 +54,7 @@ explain('asks the node how large a whole one is', async (ctx) => {
   assert.equal(code, 0)
   assert.match(out, /cores +12 +line 2: #SBATCH --exclusive/)
   assert.match(out, /memory +48000 MiB +line 3: #SBATCH --mem/)
-  assert.match(out, /taken for 12 cores, as most nodes of this site have/)
+  assert.match(out, /interpreted as 12 cores, the most common node size at this site/)
 })
 
 explain('reads a template of the site, with answers among the options', async (ctx) => {
@@ -68,7 +68,7 @@ explain('reads a template of the site, with answers among the options', async (c
     run(ctx, ['explain', '--dir', cwd, '--template', ...args], { cwd })
   const { out } = await told('count', '--env', 'MODEL=$(id)')
   assert.match(out, /^count: [^]*cores +2 +line 2[^]*variables +MODEL=\$\(id\) /)
-  assert.match((await told('count', '-c', '5')).err, 'cores: expected a whole number from 1 to 4')
-  assert.match((await told('../count')).err, 'it has count')
-  assert.match((await told('count', '--', 'echo')).err, 'exclude each other')
+  assert.match((await told('count', '-c', '5')).err, 'cores: expected an integer from 1 to 4')
+  assert.match((await told('../count')).err, 'available templates: count')
+  assert.match((await told('count', '--', 'echo')).err, 'are mutually exclusive')
 })

@@ -18,7 +18,7 @@ offers('lists the sites, its own first, within 80 columns', async (ctx) => {
     code: 0,
     err: '',
     out: `\
-SITE        FREE  CORES   MEMORY  WAITING  SPEED  CORE-HOUR  ASKS  LONGEST  BY
+SITE        FREE  CORES   MEMORY  WAITING  SPEED  CORE-HOUR   NOW  MAXTIME  TYPE
 a.example*     2      4    8 GiB        3   1.0x       0.05  0.05       1d  embe…
 b.example     96    128  512 GiB        3   1.5x       0.08  0.08       1d  slurm
 cluster-w…  down      4    8 GiB        3  0.85x       0.05  0.05       1d  embe…
@@ -60,7 +60,7 @@ offers('shows what one task can have together, where no queue has the most of al
     'GET /v1/offers': { json: offerRows.map((row) => ({ ...row, largest })) },
   })
   const ran = await run(ctx, ['offers', '--dir', directory, 'a.example'], wide)
-  assert.match(ran.out, / together +64 cores, 64 GiB, 1h\n +together +4 cores, 8 GiB, 7d\n/)
+  assert.match(ran.out, / max task +64 cores, 64 GiB, 1h\n +together +4 cores, 8 GiB, 7d\n/)
 })
 
 offers('shows one site in full, and names the known ones for an unknown one', async (ctx) => {
@@ -71,14 +71,14 @@ offers('shows one site in full, and names the known ones for an unknown one', as
     err: '',
     out: `\
 a.example (this site)
-  cores         2 free of 4, at most 4 a task
-  memory        4 GiB free of 8 GiB, at most 8 GiB a task
-  tasks         2 running, 3 waiting
+  cores         2 free of 4, at most 4 per task
+  memory        4 GiB free of 8 GiB, at most 8 GiB per task
+  tasks         2 running, 3 pending
   walltime      at most 1d
   speed         1.0x the reference core
-  prices        0.001 cr a task, 0.05 cr a core-hour, 0.005 cr a GiB-hour
+  prices        0.001 cr per task, 0.05 cr per core-hour, 0.005 cr per GiB-hour
   scheduler     embedded
-  offer         number 17, ends in 4m
+  offer         number 17, expires in 4m
   os            linux
   arch          x86_64
   software_gcc  12.2
@@ -86,7 +86,7 @@ a.example (this site)
   })
   const unknown = await run(ctx, ['offers', '--dir', directory, 'z.example'], wide)
   assert.equal(unknown.code, 1)
-  assert.match(unknown.err, "no offer of 'z.example' is known; known are: b.example, a.example")
+  assert.match(unknown.err, "no offer from 'z.example'; sites with offers: b.example, a.example")
 })
 
 offers('passes the expression on and its refusal back', async (ctx) => {
@@ -115,7 +115,7 @@ offers('passes the expression on and its refusal back', async (ctx) => {
 offers('lists the names for expressions without a node', async (ctx) => {
   const ran = await run(ctx, ['offers', '--attributes'], wide)
   assert.equal([ran.code, ran.err], [0, ''])
-  assert.match(ran.out, /^cores_free +integer +cores free when the offer was made$/m)
+  assert.match(ran.out, /^cores_free +integer +free cores at the time of the offer$/m)
   assert.ok(ran.out.split('\n').every((line) => line.length <= 80 && !line.includes('…')))
 })
 
@@ -190,10 +190,10 @@ ledger of a.example: 1234 entries
   federation ${'ab'.repeat(32)}
   root hash  ${'cd'.repeat(32)}
 
-WITH       BALANCE  WE HOLD  THEY HOLD  WE CLAIM  THEY CLAIM
-b.example    -0.12     0.40       0.00      0.00        0.12
+WITH       BALANCE  WE RESERVE  THEY RESERVE  WE CLAIM  THEY CLAIM
+b.example    -0.12        0.40          0.00      0.00        0.12
 
-a positive balance is owed to this site; 'gridnode peers' has the limits
+a positive balance is owed to this site; 'gridnode peers' shows the limits
 `,
   })
 })
@@ -208,7 +208,7 @@ ledger('shows the last entries, or those that are named', async (ctx) => {
   assert.equal(
     last.out,
     `\
-INDEX  KIND  FROM       TO         NO  STATEMENT     SAYS
+INDEX  KIND  FROM       TO         NO  STATEMENT     CONTENT
  1233  hold  a.example  b.example   2  efefefefefef  amount=400000 tasks=4 vali…
 `,
   )
@@ -245,7 +245,7 @@ ledger('exports to a directory of ours, and gives credit', async (ctx) => {
     `\
 5 entries written to ${join(cwd, 'out')}, root hash
   ${'cd'.repeat(32)}
-check them with: gridnode verify out
+verify them with: gridnode verify out
 `,
   )
   const credit = ['ledger', '--dir', directory, 'credit', 'b.example', '2.5']
@@ -276,8 +276,8 @@ invite('prints the token alone on stdout', async (ctx) => {
     code: 0,
     out: 'gridnode-join-v1.abc\n',
     err:
-      'valid for 2h, until 2026-03-01 14:00:00Z; good for one site. ' +
-      'There: gridnode join TOKEN\n',
+      'valid for one site for 2h, until 2026-03-01 14:00:00Z. ' +
+      'On the new site, run: gridnode join TOKEN\n',
   })
   assert.equal(JSON.parse(asked[0]!.text), { valid_seconds: 7_200 })
 })
@@ -290,16 +290,19 @@ federation('a policy without witnesses is set only by who says so', async (ctx) 
   })
   const slip = await run(ctx, ['federation', '--dir', directory, 'policy'])
   assert.equal([slip.code, asked.length], [2, 0])
-  assert.match(slip.err, 'expected --witness SITE')
+  assert.match(slip.err, '--witness SITE is required')
   const meant = await run(ctx, ['federation', '--dir', directory, 'policy', '--quorum', '0'])
   assert.equal([meant.code, asked.length], [0, 1])
   for (const [names, words] of [
-    [['a.example'], '1 of 1 witness: a.example itself can spend no allocation'],
-    [['a', 'b', 'c'], '3 of 3 witnesses: none may be away; with a fourth, 1 may'],
-    [['a', 'b', 'c', 'd'], '3 of 4 witnesses: 1 may be away'],
+    [['a.example'], '1 of 1 witness: a.example itself cannot spend allocations'],
+    [
+      ['a', 'b', 'c'],
+      '3 of 3 witnesses: all must be up; a fourth witness would allow 1 to be down',
+    ],
+    [['a', 'b', 'c', 'd'], '3 of 4 witnesses: 1 may be down'],
   ] as const) {
     const witnesses = names.flatMap((name) => ['--witness', name])
     const set = await run(ctx, ['federation', '--dir', directory, 'policy', ...witnesses])
-    assert.match(set.out, `the policy is set: ${words}\n`)
+    assert.match(set.out, `policy set: ${words}\n`)
   }
 })

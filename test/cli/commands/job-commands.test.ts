@@ -53,11 +53,11 @@ status('cuts nothing in a pipe, and says when there is nothing', async (ctx) => 
   assert.match(piped.out, doneJob.name)
   assert.match(piped.out, doneJob.sites[0]!)
   const none = await ask(ctx, { 'GET /v1/jobs': { json: [] } }, ['status'])
-  assert.equal(none.out, "no jobs. Hand one in with 'gridnode submit SCRIPT'.\n")
+  assert.equal(none.out, "no jobs. Submit one with 'gridnode submit SCRIPT'.\n")
   const choice = ['status', '--state', 'held']
   const chosen = ({ query }: Asked) => ({ json: query['is'] === 'held' ? [] : [doneJob] })
   const part = await ask(ctx, { 'GET /v1/jobs': chosen }, choice)
-  assert.equal(part.out, "no job is like that; 'gridnode status' lists all\n")
+  assert.equal(part.out, "no matching jobs; run 'gridnode status' to list all jobs\n")
   const slip = await ask(ctx, {}, ['status', '--state', 'running'])
   assert.equal(slip.code, 2)
   assert.match(slip.err, /--state: expected one of waiting, held, [^]*got\s+'running'/)
@@ -106,8 +106,8 @@ status('says when there are more jobs than it shows', async (ctx) => {
   const there = await ask(ctx, routes, ['status', '--home', 'a.example', '--name', 'x'])
   assert.equal(
     there.out,
-    'only the newest 200 jobs there were looked at\n' +
-      "no job is like that; 'gridnode status' lists all\n",
+    'only the newest 200 jobs at that site were searched\n' +
+      "no matching jobs; run 'gridnode status' to list all jobs\n",
   )
 })
 
@@ -125,11 +125,11 @@ status('says when what pays for the job is nearly spent', async (ctx) => {
   }
   const routes = { 'GET /v1/jobs/3f2a': { json: { ...activeDetail, allowance } } }
   const ran = await ask(ctx, routes, ['status', '3f2a'], { columns: 100 })
-  const words = 'physics has 9.00 left until 2026-03-31: 91.00 of 100.00 are spent'
+  const words = 'physics has 9.00 left until 2026-03-31: 91.00 of 100.00 spent'
   assert.match(ran.out, `\n  allowance  ${words}\n`)
   assert.match(
     allowanceText({ ...allowance, beyond: 'slow', held: '9000000' }, 'ada'),
-    'are spent; jobs that it pays for go behind all others',
+    'spent; its jobs have the lowest priority',
   )
   const jobs = [
     { ...activeJob, allowance },
@@ -138,7 +138,7 @@ status('says when what pays for the job is nearly spent', async (ctx) => {
   ]
   const options = { columns: 100, env: { GRIDNODE_USER: activeJob.user } }
   const list = await ask(ctx, { 'GET /v1/jobs': { json: jobs } }, ['status'], options)
-  assert.equal(list.out.split('\n').slice(4), [`nearly spent: ${words}`, ''])
+  assert.equal(list.out.split('\n').slice(4), [`nearly exhausted: ${words}`, ''])
 })
 
 status('shows one job in full', async (ctx) => {
@@ -147,19 +147,19 @@ status('shows one job in full', async (ctx) => {
     code: 0,
     err: '',
     out: `\
-job 3f2a91c0b7d4 count-words, of alice: active
+job 3f2a91c0b7d4 count-words, user alice: active
   5 tasks run at b.example and c.example, 8 wait for a slot
   tasks      3 of 16 tasks done, 5 running, 8 waiting
-  each       2 cores, 512 MiB, at most 10m
+  per task   2 cores, 512 MiB, at most 10m
   submitted  2026-03-01 11:58:25Z, 1m35s ago
-  money      0.12 cr spent, 0.40 cr held, budget 5.00 cr; soonest
+  cost       0.12 cr spent, 0.40 cr reserved, budget 5.00 cr; soonest
   requires   os == "linux" && cores_total >= 4
   inputs     3.3 MiB
   outputs    counts/*.txt log
 
-CONTRACT          SITE       STATE  SLOTS  TASKS  HELD  CLAIMED  PAID
-aaaabbbbccccdddd  b.example  open       4      7  0.28     0.12  0.12
-1111222233334444  c.example  open       1      1  0.12     0.00  0.00
+CONTRACT          SITE       STATE  SLOTS  TASKS  RESERVED  CLAIMED  PAID
+aaaabbbbccccdddd  b.example  open       4      7      0.28     0.12  0.12
+1111222233334444  c.example  open       1      1      0.12     0.00  0.00
 
 TASKS  STATE    SITE       EXIT  RAN  DETAIL
 0-2    done     b.example     0  10s
@@ -180,14 +180,14 @@ status('asks for the tasks that are named, and refuses those that are none', asy
   assert.equal(asked.at(-1)?.query, { tasks: '12' })
   const none = await run(ctx, ['status', '--dir', directory, '3f2a[40]'])
   assert.equal([none.code, none.out], [1, ''])
-  assert.match(none.err, 'has no task 40, only 0-15')
+  assert.match(none.err, 'has no task 40; its tasks are 0-15')
 })
 
 status('paints on a colour terminal only, and lets no job steer it', async (ctx) => {
   const nasty = { ...activeDetail, name: '\u001b[2Jred', note: 'a\u0007b' }
   const routes = { 'GET /v1/jobs/3f2a': { json: nasty } }
   const plain = await ask(ctx, routes, ['status', '3f2a'], { columns: 80 })
-  assert.match(plain.out, 'job 3f2a91c0b7d4 ?[2Jred, of alice: active\n  a?b\n')
+  assert.match(plain.out, 'job 3f2a91c0b7d4 ?[2Jred, user alice: active\n  a?b\n')
   const painted = await ask(ctx, routes, ['status', '3f2a'], { columns: 80, colours: true })
   assert.match(painted.out, '\u001b[36mactive\u001b[39m')
   assert.notMatch(painted.out, '\u001b[2J')
@@ -239,14 +239,14 @@ why("tells each site's bid or reason, best first", async (ctx) => {
 job 3f2a91c0b7d4: 5 tasks run at b.example and c.example, 8 wait for a slot
 
 round 1, soonest, open for 1s
-  #  BID OF     SLOTS  TASK PRICE  START  DONE IN  AWARDED
+  #  BIDDER     SLOTS  TASK PRICE  START  DONE IN  AWARDED
   1  b.example      4        0.04    now    6m40s        7
   2  c.example      1        0.12    30s      10m        1
-  - a.example does not fit (too_large): a task asks for 2 cores of 512 MiB;
+  - a.example is not eligible (too_large): a task asks for 2 cores of 512 MiB;
       the largest task here has 1 core
   - d.example refuses (credit): a.example would owe 12.00 cr, the limit is
       10.00 cr
-  - e.example did not answer
+  - e.example did not respond
 `,
   })
   const json = await ask(ctx, routes, ['why', '3f2a', '--json'])
@@ -260,12 +260,15 @@ why('shows the last three rounds, or the one that is named', async (ctx) => {
   const last = await ask(ctx, routes, ['why', '3f2a'])
   assert.equal(last.out.match(/round \d/g), ['round 3', 'round 4', 'round 5'])
   assert.match(last.out, '2 earlier rounds not shown')
-  assert.match(last.out, 'round 5, soonest, open for 1s\n  no offer of any site was known\n')
+  assert.match(last.out, 'round 5, soonest, open for 1s\n  no offers were available\n')
   const one = await ask(ctx, routes, ['why', '3f2a', '--round', '2'])
   assert.equal(one.out.match(/round \d/g), ['round 2'])
   const none = await ask(ctx, routes, ['why', '3f2a', '--round', '9'])
   assert.equal([none.code, none.out], [1, ''])
-  assert.match(none.err, /a round 9 of job 3f2a91c0b7d4, only of 1, 2, 3, 4,\s5\n/)
+  assert.match(
+    none.err,
+    /round 9 of job 3f2a91c0b7d4 not found; available rounds: 1, 2, 3, 4,\s5\n/,
+  )
 })
 
 const logs = suite('logs')
@@ -284,7 +287,7 @@ logs('prints one task byte for byte, or all of an array with headings', async (c
   assert.equal(all.out, '==> task 1 <==\n1 stdout 0\n\n==> task 2 <==\n2 stdout 0\n')
   const follow = await ask(ctx, logRoutes, ['logs', '3f2a', '--follow'])
   assert.equal(follow.code, 2)
-  assert.match(follow.err, 'job 3f2a91c0b7d4 has 16 tasks; say which to follow: --task N')
+  assert.match(follow.err, 'job 3f2a91c0b7d4 has 16 tasks; select the one to follow with --task N')
 })
 
 logs('prints both streams on a terminal, and only stdout into a pipe', async (ctx) => {
@@ -377,7 +380,7 @@ cancel('does not say that it ended what had ended before', async (ctx) => {
     },
     ['cancel', '77aa'],
   )
-  assert.match(ran.out, 'has ended (failed): ')
+  assert.match(ran.out, 'has already finished (failed): ')
 })
 
 const fetching = suite('fetch')
@@ -485,11 +488,11 @@ fetching('overwrites nothing unless told to', async (ctx) => {
   writeFileSync(join(cwd, 'stdout'), 'mine')
   const kept = await ask(ctx, fetchRoutes, ['fetch', '3f2a', '.'], { cwd })
   assert.equal(kept.code, 1)
-  assert.match(kept.err, /stdout exists; nothing was written\. .*--force/)
+  assert.match(kept.err, /stdout already exists; nothing was written\. .*--force/)
   const file = await ask(ctx, fetchRoutes, ['fetch', '3f2a', 'stdout'], { cwd })
   assert.equal(
     [file.code, file.err],
-    [1, 'gridnode: stdout is no directory; name one, or a new one\n'],
+    [1, 'gridnode: stdout is not a directory; specify an existing or new directory\n'],
   )
   assert.equal(
     [readFileSync(join(cwd, 'stdout'), 'utf8'), existsSync(join(cwd, 'deep'))],
@@ -526,7 +529,10 @@ fetching('refuses names that leave the directory, and files that come short', as
     ['fetch', '3f2a', 'into'],
     { cwd },
   )
-  assert.match(short.err, 'stdout came with 2 of 3 bytes; run the command again')
+  assert.match(
+    short.err,
+    'incomplete download of stdout: received 2 of 3 bytes; run the command again',
+  )
   assert.equal([short.code, readdirSync(join(cwd, 'into'))], [1, []])
 })
 

@@ -127,7 +127,7 @@ t("alter says what is altered; filters choose one's own open jobs", async (ctx) 
   const both = await ask(ctx, routes, ['hold', '--name', 'x', '3f2a'])
   assert.equal(both.ran.code, 2)
   const nothing = await ask(ctx, here, ['alter', '3f2a'])
-  assert.match(nothing.ran.err, 'say what to alter')
+  assert.match(nothing.ran.err, 'no changes specified')
 })
 
 t('all jobs that match are asked for, also where one answer cannot hold them', async () => {

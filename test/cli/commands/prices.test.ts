@@ -54,14 +54,14 @@ t('lists the rows in their order, and what counts now', async (ctx) => {
     code: 0,
     err: '',
     out: `\
-b.example, sat 14:05 there (+01:00): 6.00 cr a core-hour for this site now \
-(default 3.00, 2.0x for its load)
+b.example, sat 14:05 local time (+01:00): 6.00 cr per core-hour for this site now \
+(default 3.00, 2.0x due to load)
 ROW       WHEN                 FOR                      TASK  CORE-HOUR  GIB-HOUR  GPU-HOUR  UP TO
 night     mon-sun 20:00-07:00  all                      0.00       1.00      0.00     12.00   2.0x
 partners  always               a.example, without GPUs  0.00       2.40      0.00     20.00   2.0x
 large     always               256 GiB to 512 GiB       0.00       3.00      0.00     20.00  1.25x
 default   always               all                      0.00       3.00      0.00     20.00   2.0x
-the first row that matches counts; guests until mon 00:00 on at most 64 cores
+the first matching row applies; guests until mon 00:00 on at most 64 cores
 `,
   })
   assert.equal(asked[0]?.query, { site: 'b.example' })
@@ -76,7 +76,7 @@ t('an older site has one row, and does not say all', async (ctx) => {
   assert.equal(
     ran.out,
     `\
-b.example: 3.00 cr a core-hour for this site now (default)
+b.example: 3.00 cr per core-hour for this site now (default)
 ROW      WHEN    FOR  TASK  CORE-HOUR  GIB-HOUR  GPU-HOUR  UP TO
 default  always  all  0.00       3.00      0.00         -      -
 prices for the queue big do not count
@@ -91,6 +91,9 @@ t('names the time zone, a factor of the bidding program and a whole walltime', a
   const json = { ...answer, timeZone: 'Europe/Berlin', now, rows }
   const { directory } = await fixtureNode(ctx, { 'GET /v1/prices': { json } })
   const { out } = await run(ctx, ['prices', 'b.example', '--dir', directory], { columns: 110 })
-  assert.match(out, /there \(Europe\/Berlin, \+01:00\).* 0\.694x set by its bidding program\)\n/)
-  assert.match(out, /20:00-07:00 +whole walltime in hours/)
+  assert.match(
+    out,
+    /local time \(Europe\/Berlin, \+01:00\).* 0\.694x set by its pricing program\)\n/,
+  )
+  assert.match(out, /20:00-07:00 +entire walltime within hours/)
 })

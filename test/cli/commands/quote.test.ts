@@ -94,12 +94,12 @@ t('shows the plans, and why there are no others', async (ctx) => {
   assert.equal(
     out,
     `8 tasks, each 4 cores, 1 GiB, 1 GPU, at most 2h
-  #  WHERE                  STARTS    DONE BY  AT MOST  USUALLY
+  #  SITES                  STARTS    DONE BY  AT MOST  TYPICAL
   1  c.example              now         ${localTime}    96.00    62.40
 * 2  b.example + c.example  by ${localTime}    ${localTime}   128.00        -
-4 others are dearer, later or at more sites than one of these (--all)
-a.example does not fit (gpus): a task wants 1 GPU, there are 0
-take one: gridnode submit --dir ${directory} --take 2 --budget 200 train.sh
+4 other plans are more expensive, slower or spread over more sites (--all)
+a.example is not eligible (gpus): a task wants 1 GPU, there are 0
+to submit: gridnode submit --dir ${directory} --take 2 --budget 200 train.sh
 `,
   )
   // Neither files nor signatures travel.
@@ -120,11 +120,11 @@ t('with --all every plan and every site; with --json what the node said', async 
   const all = await quote(ctx, { ...answer, queue, later }, '--all')
   assert.match(
     all.out,
-    `from ${localTime} on about 51.20 at c.example by its price list:\n` +
+    `from ${localTime}, about 51.20 at c.example according to its price list:\n` +
       `  gridnode submit --dir ${all.directory} --begin ${localTime} train.sh\n`,
   )
   assert.match(all.out, /\n {2}3 {2}c\.example .* 999\.00 /)
-  assert.match(all.out, `queue night opens at ${localTime}; prices are those of now`)
+  assert.match(all.out, `queue night opens at ${localTime}; prices are as of now`)
   const json = await quote(ctx, answer, '--json')
   assert.equal(JSON.parse(json.out), answer)
 })
@@ -135,14 +135,15 @@ t('without a plan it says what would help', async (ctx) => {
   assert.equal([alone.code, alone.out], [1, ''])
   assert.match(
     alone.err,
-    'no site can run it now: 1 site has too few GPUs\n  a.example does not fit (gpus)',
+    'no site can currently run the job: 1 site has too few GPUs\n' +
+      '  a.example is not eligible (gpus)',
   )
   const spent = await quote(ctx, { ...none, budget: '20000000' }, '--budget', '30')
-  assert.match(spent.err.replaceAll('\n', ' '), 'and 20.00 cr is left of the money that pays')
+  assert.match(spent.err.replaceAll('\n', ' '), 'but only 20.00 cr of the allowance is left')
   const poor = await quote(ctx, { ...none, budget: '20000000' }, '--budget', '20')
   assert.match(
     poor.err.replaceAll('\n', ' '),
-    /costs at least 96\.00 cr, the budget is 20\.00 cr: give more with --budget/,
+    /costs at least 96\.00 cr, but the budget is 20\.00 cr; increase it with --budget/,
   )
   const silent: QuotedSite = { site: 'd.example', verdict: 'silent' }
   const late = await quote(
@@ -151,8 +152,11 @@ t('without a plan it says what would help', async (ctx) => {
     '--deadline',
     '16:00',
   )
-  assert.match(late.err, '\n  d.example did not answer\n')
-  assert.match(late.err.replaceAll('\n', ' '), /no plan ends all 8 tasks by .* a later --deadline/)
+  assert.match(late.err, '\n  d.example did not respond\n')
+  assert.match(
+    late.err.replaceAll('\n', ' '),
+    /no plan finishes all 8 tasks by .* a later --deadline/,
+  )
   const dear = { ...bid('c.example', 2), reason: 'too_dear', detail: 'asks 2.40 a core-hour' }
   assert.match(
     (await quote(ctx, { ...none, sites: [dear] })).err,
@@ -161,7 +165,7 @@ t('without a plan it says what would help', async (ctx) => {
   const few = await quote(ctx, { ...none, sites: [bid('b.example', 3), bid('c.example', 2)] })
   assert.match(
     few.err.replaceAll('\n', ' '),
-    /no three sites can take all 8 tasks: b\.example 3, c\.example 2\. Submit it /,
+    /no three sites can run all 8 tasks: b\.example 3, c\.example 2\. Submit the job /,
   )
 })
 
@@ -246,10 +250,13 @@ t('--choose shows the plans and asks until it is told one of them', async (ctx) 
   assert.equal(signed()['sites'], ['c.example'])
   assert.equal((await submit(['--choose'], { typed: '\n' })).code, 0)
   assert.equal(signed()['sites'], ['b.example', 'c.example'], 'that of the policy')
-  assert.match((await submit(['--choose'], { typed: '' })).err, 'nothing is submitted')
+  assert.match((await submit(['--choose'], { typed: '' })).err, 'the job was not submitted')
   const piped = await submit(['--choose'])
   assert.equal(piped.code, 2)
-  assert.match(piped.err.replaceAll('\n', ' '), /stdin is no terminal: gridnode quote .*--take N/)
+  assert.match(
+    piped.err.replaceAll('\n', ' '),
+    /requires a terminal on standard input; run gridnode quote .*--take N/,
+  )
 })
 
 t('a plan that cannot be had any more is named with what is different', async (ctx) => {
@@ -263,8 +270,8 @@ t('a plan that cannot be had any more is named with what is different', async (c
   assert.equal(error.code, 'dearer')
   assert.match(
     error.message,
-    'b.example and c.example now ask 141.00 cr, you chose 128.00 cr. ' +
-      'Nothing ran, nothing is charged. To take it: gridnode submit ',
+    'b.example and c.example now charge 141.00 cr, but the selected plan was 128.00 cr. ' +
+      'The job did not run and was not charged. To accept the new price: gridnode submit ',
   )
   const refusal: QuotedSite = {
     site: 'b.example',
@@ -279,6 +286,9 @@ t('a plan that cannot be had any more is named with what is different', async (c
   })
   assert.match(
     (await gone.submit(['--take', '2'])).err.replaceAll('\n', ' '),
-    /b\.example does not bid now: it takes no new work\. Nothing ran.* Another plan: .*--take 1/,
+    new RegExp(
+      'b\\.example no longer bids: it takes no new work\\. The job did not run.* ' +
+        'Alternative plan: .*--take 1',
+    ),
   )
 })

@@ -75,7 +75,7 @@ t('health: quiet says nothing while all is well; a missing site is unknown', asy
   await stop()
   const away = await run(ctx, ['health', '--quiet', '--dir', directory])
   assert.equal([away.code, away.err], [3, ''])
-  assert.match(away.out, /^UNKNOWN: there is no site at .*\n$/)
+  assert.match(away.out, /^UNKNOWN: no site found in .*\n$/)
 })
 
 t('health: wrong arguments are unknown; a stopped or silent daemon is critical', async (ctx) => {
@@ -149,12 +149,12 @@ t('bids: who decided, at which price, and what came of it', async (ctx) => {
     .split('\n')
     .map((line) => line.replace(/^\S+ +/, '').replace(/ {2,}/g, ' | '))
   assert.equal(lines, [
-    'HOME | ASKED FOR | ROW | FACTOR | BY | A TASK | CAME OF IT',
+    'HOME | REQUESTED | ROW | FACTOR | BY | PER TASK | OUTCOME',
     'b.example | 16 × 1 core, 1h | night | 0.80 | program | 2.40 | won, 12 tasks',
     'b.example | 16 × 4 cores, 1 GPU, 1h | night | 1.255 | load | 2.40 | lost',
-    'b.example | 16 × 1 core, 1h | night | 0.80 | no answer | 2.40 | won, 12 tasks ' +
-      '(the program: it ended with 3)',
-    'b.example | 16 × 1 core, 1h | night | - | no answer | - | refused 4 times: it ended with 3',
+    'b.example | 16 × 1 core, 1h | night | 0.80 | no response | 2.40 | won, 12 tasks ' +
+      '(pricing program: it ended with 3)',
+    'b.example | 16 × 1 core, 1h | night | - | no response | - | refused 4 times: it ended with 3',
     'b.example | 16 × 1 core, 1h | - | - | rules | - | refused: a task wants 64 cores, at most 32',
     lines.at(-2)!,
     '',
@@ -167,7 +167,7 @@ t('start: says which directory counts when two are given', async (ctx) => {
   const [one, other] = [ctx.tmp(), ctx.tmp()]
   const env = { GRIDNODE_DIR: other }
   const both = await run(ctx, ['start', '--dir', one], { env })
-  assert.match(both.err, `note: --dir counts, ${one}, and not GRIDNODE_DIR, ${other}\n`)
+  assert.match(both.err, `note: --dir ${one} overrides GRIDNODE_DIR (${other})\n`)
   assert.ok(!(await run(ctx, ['start', '--dir', other], { env })).err.includes('note:'))
 })
 
@@ -206,7 +206,10 @@ t('guests end: wants a reason', async (ctx) => {
   assert.equal((await run(ctx, ['guests', 'end', '4711', '--reason', ' ', ...dir])).code, 2)
   assert.equal(asked, [])
   const ran = await run(ctx, ['guests', 'end', '4711', '--reason', 'new disks', ...dir])
-  assert.equal([ran.code, ran.out], [0, '2 tasks of job ab of ada at b.example are being ended\n'])
+  assert.equal(
+    [ran.code, ran.out],
+    [0, '2 tasks of job ab of ada at b.example are being cancelled\n'],
+  )
   assert.equal(JSON.parse(asked[0]!.text), { id: '4711', reason: 'new disks' })
 })
 
@@ -254,8 +257,8 @@ t('report: a table for people, the same rows for spreadsheets', async (ctx) => {
     [first, second?.startsWith('2026-02 =cmd()')],
     ['2026-02 (none) 3 1 1.5 - 0.0 0.0 - 0.00 2', true],
   )
-  assert.equal(all, 'in all 6 1 1.5 90 % 2.0 0.0 1m50s 12.000001 2')
-  assert.match(text.out, '\nkept since 2025-11')
+  assert.equal(all, 'total 6 1 1.5 90 % 2.0 0.0 1m50s 12.000001 2')
+  assert.match(text.out, '\nrecorded since 2025-11')
   const csv = await run(ctx, [...words, '--format', 'csv'])
   assert.equal(
     csv.out,
@@ -295,10 +298,10 @@ t("report: a page to print without scripts, in which a user's text stays text", 
     'html',
   ])
   assert.equal(code, 0)
-  assert.match(out, '<h1>What jobs of a.example have used and cost</h1>')
+  assert.match(out, '<h1>Usage and cost of jobs from a.example</h1>')
   assert.match(out, '<p>2026-02, project &lt;img src=x onerror=alert(1)&gt; (months in UTC)</p>')
   assert.match(out, '<td>&lt;img src=x onerror=alert(1)&gt;</td>')
-  assert.match(out, /<tr class="total">\s*<td>in all<\/td>[^]*<td class="number">12.000001<\/td>/)
+  assert.match(out, /<tr class="total">\s*<td>total<\/td>[^]*<td class="number">12.000001<\/td>/)
   assert.equal(/<script|<img|<link|url\(|https?:/.exec(out), null)
 })
 
@@ -324,7 +327,10 @@ t('report: by job, with what older jobs have used', async (ctx) => {
   assert.equal([text.code, text.err, asked[0]?.query['by']], [0, '', 'job'])
   assert.match(text.out, /^JOB +NAME +PROJECT +SITE +TASKS +CORE-HOURS +CREDITS\n/)
   assert.match(text.out, /^3db7c01a22e94f10 +fit +physics +b\.example +3 +1\.50 +36\.30\n/m)
-  assert.match(text.out, '\n1 task for 2.50 more, of jobs that are not kept one by one\n')
+  assert.match(
+    text.out,
+    '\n1 more task costing 2.50, from jobs that are not recorded individually\n',
+  )
   const csv = await run(ctx, [...words, '-f', 'csv'])
   assert.match(csv.out, /^job,name,project,site,tasks,.*\r\n"3db7c01a22e94f10","fit","physics",/)
   assert.equal((await run(ctx, [...words, '--for', 'here'])).code, 2)
@@ -353,7 +359,10 @@ t('report: a usage record for each job, and a word of those that have none', asy
   assert.match(out, '<urf:LocalUserId>ada</urf:LocalUserId>')
   assert.match(out, '<urf:LocalGroupId>physics</urf:LocalGroupId>')
   assert.match(out, '<urf:Charge urf:unit="credit">36.300000</urf:Charge>')
-  assert.equal(err, 'no record: 1 task for 2.50 more, of jobs that are not kept one by one\n')
+  assert.equal(
+    err,
+    'not exported: 1 more task costing 2.50, from jobs that are not recorded individually\n',
+  )
   for (const wrong of [
     ['--by', 'job'],
     ['--for', 'others'],

@@ -95,7 +95,10 @@ submit('signs a script with its directives, the command line over them', async (
   const document = at.document()
   assert.equal(ran.code, 0)
   assert.match(ran.out, /^job [0-9a-f]{12} submitted: from-slurm, at most 12\.50 cr\n$/)
-  assert.match(ran.err, /^note: line 2: #SBATCH --nice is ignored: the order of jobs/)
+  assert.match(
+    ran.err,
+    /^note: line 2: #SBATCH --nice is ignored: each site sets its own scheduling policy/,
+  )
   const { key, nonce, script: text, ...rest } = document
   assert.equal([key.length, nonce.length], [64, 32])
   assert.match(text, /^#!\/bin\/sh\n#SBATCH/)
@@ -132,7 +135,10 @@ submit('says when an option has gone to the script', async (ctx) => {
   script(at, 'job.sh', 'true')
   const slip = await at.submit('job.sh', '--wait')
   assert.equal([slip.code, at.document().args], [0, ['--wait']])
-  assert.equal(slip.err, 'note: --wait goes to job.sh; options of submit stand before it\n')
+  assert.equal(
+    slip.err,
+    'note: --wait is passed to job.sh; options for submit must precede the script\n',
+  )
   assert.equal((await at.submit('job.sh', '--its-own', '-w')).err, '')
 })
 
@@ -173,7 +179,7 @@ submit('makes the user key once, for its owner alone, and uses it again', async 
   chmodSync(key, 0o644)
   const open = await at.submit('--', 'true')
   assert.equal(open.code, 1)
-  assert.match(open.err, /is open to other users \(mode 644, expected 600\)/)
+  assert.match(open.err, /is accessible to other users \(mode 644, expected 600\)/)
 })
 
 submit('sends each distinct chunk once, and only what the node lacks', async (ctx) => {
@@ -256,14 +262,14 @@ submit('refuses inputs that are absent, no files, twice the same, or lead outsid
   mkdirSync(join(at.cwd, 'broken'))
   symlinkSync('nowhere', join(at.cwd, 'broken/link'))
   const cases: readonly (readonly [args: readonly string[], code: number, words: RegExp])[] = [
-    [['--in', 'gone'], 1, /there is no input gone/],
-    [['--in', 'data'], 1, /data\/link is a symbolic link to something outside the input/],
-    [['--in', 'latin'], 1, /latin\/caf\uFFFD\.txt has a name that is not in UTF-8/],
-    [['--in', 'broken'], 1, /broken\/link is a symbolic link to what is not there: nowhere/],
+    [['--in', 'gone'], 1, /input gone \(.*\) not found/],
+    [['--in', 'data'], 1, /data\/link is a symbolic link that points outside the input/],
+    [['--in', 'latin'], 1, /the name of input .*latin\/caf\uFFFD\.txt is not valid UTF-8/],
+    [['--in', 'broken'], 1, /broken\/link is a broken symbolic link to nowhere/],
     [['--in', '/dev/null'], 1, /\/dev\/null is neither a file nor a directory/],
-    [['--in', 'one', '--in', 'one'], 2, /two inputs are called 'one'/],
-    [['--in', 'one=../two'], 2, /cannot be called '\.\.\/two'/],
-    [['--in', 'one=.gridnode/x'], 2, /cannot be called '\.gridnode\/x'.*belongs to gridnode/],
+    [['--in', 'one', '--in', 'one'], 2, /two inputs have the name 'one'/],
+    [['--in', 'one=../two'], 2, /cannot be named '\.\.\/two'/],
+    [['--in', 'one=.gridnode/x'], 2, /cannot be named '\.gridnode\/x'.*is reserved for gridnode/],
     [['--in', 'one=.'], 2, /it is a file/],
   ]
   for (const [args, code, words] of cases) {
@@ -279,7 +285,7 @@ submit('does not leave the program here that is to run elsewhere', async (ctx) =
   writeFileSync(join(at.cwd, 'program'), '#!/bin/sh\n', { mode: 0o755 })
   const left = await at.submit('--', './program')
   assert.equal([left.code, left.out], [2, ''])
-  assert.match(left.err, /\.\/program would stay here.* --in program -- \.\/program/)
+  assert.match(left.err, /\.\/program is not among the inputs.* --in program -- \.\/program/)
   for (const args of [
     ['--in', 'program'],
     ['--in', '.'],
@@ -316,9 +322,9 @@ submit('names every fault of a script at once, and those of the command line', a
   assert.equal(
     bad.err,
     `gridnode: bad.sh was not submitted:
-  line 2: #SBATCH --gres: craynetwork:1 names something of one cluster, and the job may run at \
-another: say what it needs with --require, which counts over it (--require true: nothing)
-  line 3: #GRID --corse: there is no such option; did you mean --cores?
+  line 2: #SBATCH --gres: craynetwork:1 is cluster-specific, and the job may run elsewhere; \
+override it by stating the job's requirements with --require (--require true for none)
+  line 3: #GRID --corse: unknown option; did you mean --cores?
 `,
   )
   script(at, 'local.sh', '#SBATCH --constraint=ib', 'true')
@@ -326,11 +332,14 @@ another: say what it needs with --require, which counts over it (--require true:
   const cases: readonly (readonly [args: readonly string[], words: RegExp])[] = [
     [[], /expected a script, or a command after --/],
     [['--'], /expected a command after --/],
-    [['gone.sh'], /there is no script gone\.sh; to run a command write: submit -- gone\.sh/],
+    [['gone.sh'], /script gone\.sh not found; to run a command, use: submit -- gone\.sh/],
     [['.'], /is a directory, expected a script/],
-    [['binary'], /binary is no text\. To run a program: submit --in binary -- \.\/binary/],
-    [['--memory', '4', 'good.sh'], /--memory: expected a size with its unit such as 512MiB/],
-    [['--env', 'UNSET', 'good.sh'], /the variable UNSET is not set here; write --env UNSET=VALUE/],
+    [
+      ['binary'],
+      /binary is not a text file\. To run a program, use: submit --in binary -- \.\/binary/,
+    ],
+    [['--memory', '4', 'good.sh'], /--memory: expected a size with a unit, such as 512MiB/],
+    [['--env', 'UNSET', 'good.sh'], /variable UNSET is not set; use --env UNSET=VALUE/],
     [['--out', '../x', 'good.sh'], /--out: path "\.\.\/x" has a '\.\.' component/],
     [
       ['--require', 'core_total > 4', 'good.sh'],
@@ -388,6 +397,6 @@ submit('leaves nothing behind when there is no node', async (ctx) => {
   const cwd = ctx.tmp()
   const ran = await run(ctx, ['submit', '--dir', 'site', '--', 'true'], { cwd })
   assert.equal(ran.code, 3)
-  assert.match(ran.err, /there is no site at .*\/site\. Make one with 'gridnode init'/)
+  assert.match(ran.err, /no site found in .*\/site\. Create one with 'gridnode init'/)
   assert.ok(!existsSync(join(cwd, 'site')))
 })

@@ -82,7 +82,10 @@ t('it verifies, says from where, and owes what the whole log owes', async (ctx) 
   assert.equal(part.verdict, 'holds')
   assert.equal(part.pairs, all.pairs)
   assert.equal(part.logs, all.logs)
-  assert.match(part.notes.join('\n'), new RegExp(`home\\.example verifies from entry ${from} on`))
+  assert.match(
+    part.notes.join('\n'),
+    new RegExp(`home\\.example is verified from entry ${from} onward`),
+  )
 })
 
 t('without its snapshot it does not verify', async (ctx) => {

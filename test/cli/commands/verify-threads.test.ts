@@ -109,8 +109,8 @@ t('a pool that was closed takes nothing more', async () => {
   assert.equal([...(await pool.check({ ...batch, parts: Int32Array.of(0, 5, 0) }))], [0])
   assert.equal([...(await pool.check({ ...batch, keys: [] }))], [0])
   const unanswered = pool.check(batch)
-  await Promise.all([assert.rejects(unanswered, /has ended/), pool.close()])
-  await assert.rejects(pool.check(batch), /has ended/)
+  await Promise.all([assert.rejects(unanswered, /thread exited/), pool.close()])
+  await assert.rejects(pool.check(batch), /thread exited/)
 })
 
 t('records on the disk are those of a map, whatever the order', () => {

@@ -65,12 +65,12 @@ job ${job} done: 16 of 16 tasks done at b.example, c.example, 0.64 cr
     ran.err,
     `\
     0s  auctioning, 3/16 done: asked 5 sites
-    0s  b.example bids 4 slots, 0.04 cr a task, start now, done in 6m40s
-    0s  c.example bids 1 slot, 0.12 cr a task, start in 30s, done in 10m
-    0s  a.example does not fit (too_large): a task asks for 2 cores of 512 MiB; the largest task \
-here has 1 core
+    0s  b.example bids 4 slots, 0.04 cr per task, start now, done in 6m40s
+    0s  c.example bids 1 slot, 0.12 cr per task, start in 30s, done in 10m
+    0s  a.example is not eligible (too_large): a task asks for 2 cores of 512 MiB; the largest \
+task here has 1 core
     0s  d.example refuses (credit): a.example would owe 12.00 cr, the limit is 10.00 cr
-    0s  e.example did not answer
+    0s  e.example did not respond
     0s  awarded: tasks 0-6 to b.example
     0s  awarded: task 7 to c.example
     0s  inputs to b.example: 3.9 KiB
@@ -80,7 +80,7 @@ results: gridnode fetch --dir ${directory} ${job}
   )
 })
 
-watch('of an array tells the first award and the first results of each site', async (ctx) => {
+watch('of an array tells the first award and the first results from each site', async (ctx) => {
   const contract = 'aaaabbbbccccdddd'
   const events = Array.from({ length: 9 }, (_, task): JobEvent[] => [
     { kind: 'award', site: 'b.example', contract, tasks: String(task) },
@@ -88,9 +88,9 @@ watch('of an array tells the first award and the first results of each site', as
   ]).flat()
   const { directory } = await node(ctx, lines(...events, story.at(-1)))
   const ran = await run(ctx, ['submit', '--dir', directory, '--wait', '--', 'true'])
-  assert.equal(ran.err.match(/awarded: .*|results of .*/g), [
+  assert.equal(ran.err.match(/awarded: .*|results from .*/g), [
     'awarded: task 0 to b.example',
-    'results of b.example: 0 B',
+    'results from b.example: 0 B',
   ])
 })
 
@@ -229,7 +229,7 @@ watch('waits for a node that restarts, and goes on', async (ctx) => {
   })
   const ran = await run(ctx, ['submit', '--dir', directory, '--wait', '--', 'true'])
   assert.equal([ran.code, asked], [0, 3])
-  assert.match(ran.err, /the node is gone; waiting for it to come back \(the job is kept\)/)
+  assert.match(ran.err, /lost the connection to the daemon; retrying \(the job is not affected\)/)
 })
 
 watch('brings the results with --fetch', async (ctx) => {

@@ -49,7 +49,7 @@ t('[JOB-13] a deadline travels beside the job, signed by its owner', async (ctx)
   assert.match(late.out, /, done by .*, or later\n$/)
   assert.equal(wished(node).change!.late, 'finish')
   const ceiling = ['--at-most', 'core-hour=2.5', '--sites-max', '1']
-  assert.match((await submit(ctx, node, ...ceiling)).out, /, bids up to 2\.50 a core-hour\n$/)
+  assert.match((await submit(ctx, node, ...ceiling)).out, /, bids up to 2\.50 per core-hour\n$/)
   assert.equal(wished(node).change, {
     at_most: { core_hour: microcredits(2_500_000n) },
     sites_max: 1,
@@ -70,15 +70,15 @@ t('what cannot be meant is wrong usage, and nothing is handed in', async (ctx) =
     assert.equal(ran.code, 2)
     assert.match(ran.err, words)
   }
-  await says(
-    /--deadline: 2020-01-20 12:00 is over; expected a time to come/,
-    '--deadline',
-    '2020-01-20T12:00',
-  )
+  await says(/--deadline: 2020-01-20 12:00 is in the past/, '--deadline', '2020-01-20T12:00')
   await says(/--deadline: expected a time such as now\+1hour/, '--deadline', 'soon')
   await says(/--sites-max: expected 1, 2 or 3, got '4'/, '--sites-max', '4')
-  await says(/--at-most: expected task, core-hour, .*, got 'cpu=2'/, '--at-most', 'cpu=2')
-  await says(/--late says what becomes of tasks that miss/, '--late', 'end')
+  await says(
+    /--at-most: expected a price in credits per task, core-hour, .*, got 'cpu=2'/,
+    '--at-most',
+    'cpu=2',
+  )
+  await says(/--late requires --deadline or --start-by/, '--late', 'end')
   assert.equal(
     node.asked.filter(({ method }) => method === 'POST'),
     [],
@@ -94,7 +94,7 @@ t('of what an owner is told travels there, too, where the site tells anything', 
   const silent = await bench(ctx)
   const said = await submit(ctx, silent, ...options)
   assert.equal(said.code, 0)
-  assert.match(said.err, 'this site sends no messages')
+  assert.match(said.err, 'this site does not send notifications')
   const posted = silent.asked.filter(({ path }) => path === '/v1/jobs')
   assert.equal(
     posted.map(({ text }) => text.startsWith('{')),

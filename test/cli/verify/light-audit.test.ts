@@ -167,7 +167,7 @@ t('a second history is found by the head that was shown', async (ctx) => {
   }
   const report = await lightAudit(withHead(parts(await exportOf(twin, ctx.tmp())), head))
   assert.equal(report.verdict, 'broken')
-  assert.match(report.findings[0]!, /does not continue/)
+  assert.match(report.findings[0]!, /is inconsistent with the head/)
 })
 
 t('an older head than was shown, another key and another log are found', async (ctx) => {
@@ -175,7 +175,7 @@ t('an older head than was shown, another key and another log are found', async (
   const files = await exportOf(peer, ctx.tmp())
   chatter(peer, own, 1)
   const cases: [LightParts, RegExp][] = [
-    [withHead(parts(files), headOf(peer)), /has shown one of/],
+    [withHead(parts(files), headOf(peer)), /but an earlier head had/],
     [parts(await exportOf(own, ctx.tmp())), /expected peer\.example/],
   ]
   const wrongKey = parts(files)
@@ -231,5 +231,5 @@ t('a receipt of another place is found', async (ctx: Context) => {
   assert.equal([...held(good), good.receipts], ['holds', [], 1])
   const hidden = await lightAudit(parts(before, { receipt }))
   assert.equal(hidden.verdict, 'broken')
-  assert.match(hidden.findings[0]!, /has given a receipt .* its log has it nowhere/)
+  assert.match(hidden.findings[0]!, /issued a receipt .* the statement is not in its ledger/)
 })

@@ -111,7 +111,7 @@ t('a site that has newer statements of ours is no fault, ours that it lacks is',
   }
   const later = await audited({ home: older.home, host: newer.host })
   assert.equal([later.code, later.verdict, later.findings], [0, 'holds', []])
-  assert.match(later.notes, /comparisons? left out: the other ledger was read a moment later/)
+  assert.match(later.notes, /comparisons? skipped: the other ledger was read slightly later/)
   const hiding = await audited({ home: newer.home, host: older.host })
   assert.equal([hiding.code, hiding.verdict], [1, 'broken'])
   assert.ok(hiding.findings.length > 0)
@@ -131,7 +131,7 @@ t('a changed byte is found', async (ctx) => {
   const { directory } = await fixtureNode(ctx, routes(both, logs))
   const ran = await run(ctx, ['audit', '--dir', directory, 'host.example'])
   assert.equal(ran.code, 1)
-  assert.match(ran.out, /something does not hold/)
+  assert.match(ran.out, /verification failed/)
 })
 
 t('a site that is away, one that is none, and none at all', async (ctx) => {
@@ -146,10 +146,10 @@ t('a site that is away, one that is none, and none at all', async (ctx) => {
   assert.match(away.err, 'no connection to host.example')
   const unknown = await run(ctx, ['audit', '--dir', directory, 'hots.example'])
   assert.equal(unknown.code, 1)
-  assert.match(unknown.err, "'hots.example' is no site of this federation; its sites are: home")
+  assert.match(unknown.err, "site 'hots.example' is not a member of this federation; members: home")
   for (const words of [[], ['a', 'b']]) {
     const ran = await run(ctx, ['audit', '--dir', directory, ...words])
     assert.equal(ran.code, 2)
-    assert.match(ran.err, 'expected the name of one site')
+    assert.match(ran.err, 'expected one site name')
   }
 })

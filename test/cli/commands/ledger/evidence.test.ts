@@ -22,7 +22,7 @@ const row: EvidenceRow = {
   accused: 'b.example',
   epoch: 1,
   kind: 'double_number',
-  what: 'signed two statements number 5 to a.example',
+  what: 'signed two different statements with number 5 to a.example',
   from: '',
   epochMs: fixtureEpochMs,
   sid: 'cd'.repeat(32),
@@ -34,7 +34,7 @@ const other: EvidenceRow = {
   accused: 'c.example',
   kind: 'fork_head',
   from: 'b.example',
-  what: 'signed two heads of its log with 7 entries',
+  what: 'signed two different heads of its log with 7 entries',
   frozen: false,
 }
 
@@ -51,14 +51,14 @@ t('lists what is known, and one site or document of it', async (ctx) => {
   assert.equal([all.code, all.err], [0, ''])
   assert.match(all.out, /abababababab +b\.example +1 +double_number .+ this site +frozen\n/)
   assert.match(all.out, /efefefefefef +c\.example +1 +fork_head .+ b\.example +granted\n/)
-  assert.match(all.out, /b\.example signed two statements number 5 to a\.example\n/)
+  assert.match(all.out, /b\.example signed two different statements with number 5 to a\.example\n/)
   for (const word of ['c.example', 'efef']) {
     const one = await run(ctx, ['evidence', word, '--json', '--dir', directory])
     assert.equal(JSON.parse(one.out), [other])
   }
   const none = await run(ctx, ['evidence', 'z.example', '--dir', directory])
   assert.equal(none.code, 1)
-  assert.match(none.err, /no evidence of 'z\.example' is known here/)
+  assert.match(none.err, /no evidence found for 'z\.example'/)
 })
 
 t('writes one document, never over another file', async (ctx) => {
@@ -70,7 +70,7 @@ t('writes one document, never over another file', async (ctx) => {
   assert.equal(readFileSync(file, 'utf8'), '{"a":1}')
   const again = await run(ctx, [...args, 'b.example'])
   assert.equal(again.code, 1)
-  assert.match(again.err, /cannot be written/)
+  assert.match(again.err, /cannot write /)
 })
 
 t('checks a document by exported ledgers alone', async (ctx) => {
@@ -99,7 +99,8 @@ t('checks a document by exported ledgers alone', async (ctx) => {
       code: 0,
       err: '',
       out:
-        'host.example lied in epoch 1: it signed two statements number 1 to home.example\n' +
+        'host.example misbehaved in epoch 1: ' +
+        'it signed two different statements with number 1 to home.example\n' +
         `  proof double_number, document ${sha256Hex(document)}\n`,
     })
   }
@@ -108,7 +109,7 @@ t('checks a document by exported ledgers alone', async (ctx) => {
   assert.equal(nothing.code, 1)
   assert.match(
     nothing.err.replaceAll('\n', ' '),
-    /proves nothing by the ledgers of .*the same statement twice/,
+    /is not valid evidence according to the ledgers of .*the statements are identical/,
   )
   assert.equal((await check(file('{}'))).code, 1)
   assert.equal((await check(join(folder, 'no such file'))).code, 1)
@@ -125,9 +126,9 @@ t('peers and offers show whose credit is frozen', async (ctx) => {
     'GET /v1/offers': { json: [{ ...offerRow, own: false, frozen: true }] },
   })
   const peers = await run(ctx, ['peers', '--dir', directory], wide)
-  assert.match(peers.out, /b\.example: there is proof that it lied \('gridnode evidence b\.exam/)
+  assert.match(peers.out, /b\.example: proven misbehavior \('gridnode evidence b\.exam/)
   const offers = await run(ctx, ['offers', '--dir', directory], wide)
   assert.match(offers.out, /a\.example +frozen/)
   const one = await run(ctx, ['offers', 'a.example', '--dir', directory], wide)
-  assert.match(one.out, /evidence +there is proof that it lied; it is not asked/)
+  assert.match(one.out, /evidence +proven misbehavior; excluded from auctions/)
 })

@@ -62,13 +62,13 @@ t('a receipt is shown, written once, and checked by exported ledgers alone', asy
     const ran = await run(ctx, [...check, ...ledgers], { cwd })
     assert.equal([ran.code, ran.err], [0, ''])
     assert.match(ran.out, new RegExp(`entry ${siteIndex} of host\\.example`))
-    assert.equal(/one of its ledger/.test(ran.out), ledgers[0] !== 'home')
+    assert.equal(/consistent with the site's exported ledger/.test(ran.out), ledgers[0] !== 'home')
   }
   const [stranger] = federation('stranger.example') as [TestSite]
   await exportLedger(readingStore(stranger), stranger.log, join(cwd, 'stranger'))
   const foreign = await run(ctx, [...check, 'stranger'], { cwd })
   assert.equal(foreign.code, 1)
-  assert.match(foreign.out, /do not know the log of host\.example/)
+  assert.match(foreign.out, /do not contain the log key of host\.example/)
   writeFileSync(join(cwd, 'one.proof'), proof.replace(`index ${siteIndex}`, 'index 0'))
   const moved = await run(ctx, [...check, 'home', '--json'], { cwd })
   assert.equal([moved.code, (JSON.parse(moved.out) as { holds: boolean }).holds], [1, false])
@@ -134,7 +134,7 @@ t('snapshot and prune ask the node for what they say', async (ctx) => {
   assert.match(snapshot.out, /the state after 12 entries is\n {2}cdcd/)
   const prune = [...base, 'prune', '--below', '300', '--mirror', 'one', '--mirror', '/two']
   const pruned = await run(ctx, [...prune, '--retention', '4000d'], { cwd })
-  assert.match(pruned.out, /entries below 256 are dropped/)
+  assert.match(pruned.out, /pruned the entries below 256/)
   assert.equal(JSON.parse(asked.at(-1)!.text), {
     below: 300,
     mirrors: [join(cwd, 'one'), '/two'],

@@ -88,12 +88,12 @@ t('say what is missing', async (ctx) => {
   const { directory } = await fixtureNode(ctx, {})
   const wrong: readonly (readonly [readonly string[], RegExp])[] = [
     [['accept'], /expected HOLD and CREDITS, got nothing/],
-    [['accept', 'b.example'], /expected at least 4 digits of a sid/],
+    [['accept', 'b.example'], /expected at least 4 digits of a statement or tranche id/],
     [['accept', id, 'much'], /expected credits such as 100 or 0.5, got 'much'/],
-    [['dispute', id, '--reason', 'no'], /--contest is needed here/],
+    [['dispute', id, '--reason', 'no'], /--contest is required/],
     [['resolve', id], /expected one of --offer CREDITS, --agree, --clause and --ruling FILE/],
     [['resolve', id, '--agree', '--clause'], /expected one of/],
-    [['rule', id, '1'], /expected the whole sid of a hold/],
+    [['rule', id, '1'], /expected the full statement id of a credit hold/],
     [['settle', 'b.example', '1', '--paid-by', 'me', '--reference', 'x'], /expected us or them/],
   ]
   for (const [words, why] of wrong) {
@@ -129,7 +129,7 @@ t('list what is open, how long, and what to do', async (ctx) => {
   }
   const { directory } = await fixtureNode(ctx, { 'GET /v1/ledger/open': { json: [row] } })
   const ran = await run(ctx, ['ledger', '--dir', directory, 'open'])
-  assert.match(ran.out, /^WHAT +ID +WITH +WE ARE +AMOUNT +CLAIMED +ACCEPTED +AGE +DUE\n/)
+  assert.match(ran.out, /^KIND +ID +WITH +OUR ROLE +AMOUNT +CLAIMED +ACCEPTED +AGE +DUE\n/)
   assert.match(ran.out, /^claim +ab12cd34ef56ab78 +b.example +home +5.00 +4.00 +0.00 .*past due$/m)
   assert.match(ran.out, /^1 item past due$/m)
   assert.match(ran.out, `${id}: it claims 2 tasks, but has reported 1\n`)

@@ -138,7 +138,7 @@ t('one ledger alone verifies, and what could not be compared is noted', async (c
   const { home } = world()
   const report = await verifyFiles(await exportOf(home, ctx.tmp()))
   assert.equal(report.verdict, 'holds')
-  assert.match(report.notes.join(), /the ledger of host\.example was not given/)
+  assert.match(report.notes.join(), /the ledger of host\.example was not provided/)
 })
 
 t('a damaged cosignature counts for nothing and is named', async (ctx) => {
@@ -160,7 +160,7 @@ t('a damaged cosignature counts for nothing and is named', async (ctx) => {
     (_, last: string, end: string) => `${last === 'A' ? 'B' : 'A'}${end}`,
   )
   assert.equal(await notes(damaged), [
-    `the cosignature of ${name} under the head of ${home.name} is damaged: it counts for nothing`,
+    `the cosignature of ${name} on the head of ${home.name} is invalid and is ignored`,
   ])
 })
 
@@ -225,8 +225,8 @@ t('what is no ledger is unusable, not broken', async (ctx) => {
   writeFileSync(join(folder, 'file'), 'x')
   const words = {
     empty: /gridnode ledger export DIR/,
-    file: /it is a file; .*unpacked/,
-    absent: /nothing of that name/,
+    file: /it is a file; .*unpack it first/,
+    absent: /no such file or directory/,
   }
   for (const [name, expected] of Object.entries(words)) {
     const report = await verifyLogs(await findLogs([join(folder, name)]))
@@ -251,7 +251,7 @@ t('statements under way are noted; statements that their author hides are found'
     hidden.findings.map(({ site, rule }) => [site, rule]),
     [['home.example', 'I3']],
   )
-  assert.match(text(hidden), /host\.example holds 5 statements of it, its own log has only 4/)
+  assert.match(text(hidden), /host\.example has 5 of its statements, but its own log has only 4/)
 })
 
 t('two exports of one ledger agree, or prove a fork', async (ctx) => {
@@ -315,8 +315,11 @@ t('documents open what the ledgers commit to, and a file names its bad lines', a
   writeFileSync(path, `${line}\nno document\n${line.replace('1-10', '1-11')}`)
   const bad = await report()
   assert.equal([bad.verdict, bad.documents], ['broken', { given: 2, opened: 1 }])
-  assert.match(text(bad), /log I13: line 2: is no document: not JSON/)
-  assert.match(text(bad), /log I13: line 3: a tranche document that no entry of these/)
+  assert.match(text(bad), /log I13: line 2: invalid document: not JSON/)
+  assert.match(
+    text(bad),
+    /log I13: line 3: no entry in these ledgers commits to this tranche document/,
+  )
 })
 
 t('two statements with one number are found between the ledgers', async (ctx) => {
@@ -351,7 +354,14 @@ t('an entry that breaks a rule is found although tree and signatures hold', asyn
   const report = await verifyFiles(await exportOf(liar, ctx.tmp()))
   assert.equal(
     report.findings.map((one) => [one.site, one.index, one.rule, one.detail]),
-    [['host.example', index, 'I12', 'claims 0.000278 cr, the tariff gives 0.000277 cr']],
+    [
+      [
+        'host.example',
+        index,
+        'I12',
+        'claims 0.000278 cr, but the price under the tariff is 0.000277 cr',
+      ],
+    ],
   )
 })
 
@@ -366,7 +376,7 @@ t('a log of several tiles verifies tile by tile', async (ctx) => {
   const damaged = Uint8Array.from(homeFiles.get(upper) as Uint8Array)
   damaged[40] = (damaged[40] as number) ^ 1
   const broken = await verifyFiles(new Map(homeFiles).set(upper, damaged))
-  assert.match(text(broken), /hash 1 of tile\/1\/000\.p\/2 is not that of the entries below it/)
+  assert.match(text(broken), /hash 1 of tile\/1\/000\.p\/2 does not match the entries below it/)
 })
 
 t('a bundle of strangers in place of the entries is told from damage', async (ctx) => {

@@ -93,7 +93,7 @@ t('each task appends once and in place, also when its copy-back is repeated', as
   // The refused file ends the copy-back after the streams.
   put(rig, { '.gridnodeignore': './x\n' })
   for (let round = 0; round < 2; round++) {
-    assert.match((await rig.call('slurm/squeue')).err, 'not back yet')
+    assert.match((await rig.call('slurm/squeue')).err, 'cannot copy results back yet')
     assert.equal(read(rig, 'o'), 'earlier\nsame\n')
   }
   put(rig, { '.gridnodeignore': '' })

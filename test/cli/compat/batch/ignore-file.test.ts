@@ -139,7 +139,7 @@ t('refuses likely mistakes with the line and the fix', (ctx) => {
   const cases = [
     ['*.{pem,key}', "one pattern per line ('*.pem', '*.key')"],
     ['run{1..3}', 'braces are not expanded'],
-    ['secret.env  # keys', "a comment needs a line of its own; write 'secret.env'"],
+    ['secret.env  # keys', "a comment must be on its own line; write 'secret.env'"],
     ['"my data"', "write 'my data'"],
     ["raw/'my data'/", "write 'raw/my data/'"],
     ['./secret.env', "write '/secret.env'"],
@@ -152,11 +152,11 @@ t('refuses likely mistakes with the line and the fix', (ctx) => {
     ['keys\\', "write 'keys/'"],
     ['*.pem *.key', 'one pattern per line'],
     ['*.pem,*.key', 'one pattern per line'],
-    ['*.py[cod', 'a [ is not closed'],
-    ['a[]', 'a [ is not closed'],
+    ['*.py[cod', 'unclosed ['],
+    ['a[]', 'unclosed ['],
     ['[[:number:]]*', '[:number:] is not a character class'],
     ['! keep', "write '!keep'"],
-    ['/', 'names no path'],
+    ['/', 'contains no path'],
     ['secret\u200b.env', 'U+200B'],
   ] as const
   for (const [line, fix] of cases) {
@@ -236,7 +236,7 @@ t('a line that is refused after submission delays the results and says why', asy
   rig.left = { result: '1' }
   const shown = await rig.call('slurm/squeue')
   assert.equal(shown.code, 0)
-  assert.match(shown.err, /results are not back yet: .*line 1: '.\/key'/)
+  assert.match(shown.err, /cannot copy results back yet: .*line 1: '.\/key'/)
   put(rig, { '.gridnodeignore': '/key\n' })
   await rig.call('slurm/squeue')
   assert.equal(readFileSync(join(rig.cwd, 'result'), 'utf8'), '1')

@@ -143,7 +143,7 @@ t('LSF waits for the last job of a name, also when it is over', async (ctx) => {
   assert.equal(await after('done(align)'), ['00000000000a'])
   assert.equal(await after('done("al*")'), ['00000000000a', '00000000000b'])
   const none = await rig.call('lsf/bsub', '-w', 'done(nobody)', 'true')
-  assert.match(none.err, 'you have no job nobody at this node to wait for')
+  assert.match(none.err, 'dependency nobody not found among your jobs at this site')
 })
 
 t('bjobs and bkill take * in a name', async (ctx) => {

@@ -40,7 +40,7 @@ t('goes along but for what is ignored, and links that lead out of it', async (ct
     code: 0,
     out: `Submitted batch job ${decimalOf(id)}\n`,
     err:
-      `gridnode: ${rig.cwd}/out is not sent: it is a link out of ${rig.cwd}, to /etc/passwd\n` +
+      `gridnode: ${rig.cwd}/out is not sent: it is a link to /etc/passwd, outside ${rig.cwd}\n` +
       'gridnode: possible secrets are not sent: SECRET_TOKEN; to send one, name it in --export, ' +
       '-v or --env\n',
   })
@@ -144,7 +144,7 @@ t("what was changed here meanwhile stays, and the task's lies beside it", async 
   rig.left = { ...script, both: 'there', agreed: 'same', made: 'there' }
   const ran = await rig.call('slurm/squeue', '-h')
   assert.equal(ran.code, 0)
-  assert.match(ran.err, `job ${id}: ${rig.cwd}/both was changed here while the job changed it too`)
+  assert.match(ran.err, `job ${id}: ${rig.cwd}/both was changed both locally and by the job`)
   const names = readdirSync(rig.cwd)
     .toSorted()
     .filter((name) => !name.startsWith('slurm-'))
@@ -171,10 +171,10 @@ t('of many versions of a file the first ones lie beside it, and that is said', a
   rig.left = Array.from({ length: 40 }, (_, task) => ({ ...script, made: `by ${task}` }))
   const { err } = await rig.call('slurm/squeue', '-h')
   assert.equal(
-    err.split('\n').filter((line) => line.includes('more tasks')),
+    err.split('\n').filter((line) => line.includes('too many tasks')),
     [
-      `gridnode: job ${decimalOf(id)}: more tasks changed ${rig.cwd}/made than there are ` +
-        `versions beside it; 'gridnode fetch ${id}' has those of all`,
+      `gridnode: job ${decimalOf(id)}: too many tasks changed ${rig.cwd}/made to keep a copy ` +
+        `for each; download all versions with 'gridnode fetch ${id}'`,
     ],
   )
   const texts = readdirSync(rig.cwd)
@@ -192,7 +192,7 @@ t('no result leaves the directory, by its name or by a link', async (ctx) => {
   rig.left = { ...script, '../escaped': 'x' }
   const first = await rig.call('slurm/squeue', '-h', '-t', 'all', '-o', '%t')
   assert.equal(first.out, 'CG\n')
-  assert.match(first.err, "the node names a result '../escaped' (dot_dot)")
+  assert.match(first.err, "the daemon returned an invalid result path '../escaped' (dot_dot)")
   rig.left = { ...script, 'link/escaped': 'x' }
   const then = await rig.call('slurm/squeue', '-h', '-t', 'all', '-o', '%t')
   assert.equal(then.out, 'CD\n')
@@ -213,7 +213,7 @@ t('a directory that is too much is refused', async (ctx) => {
   put(rig, script)
   const system = await rig.call('slurm/sbatch', '--chdir', '/etc', 'job.sh')
   assert.equal(system.code, 2)
-  assert.match(system.err, '/etc is too much: work in a directory of the project')
+  assert.match(system.err, 'cannot send all of /etc with the job; submit from a project directory')
 })
 
 t('commands and scripts of each dialect', async (ctx) => {
@@ -262,7 +262,7 @@ t('bsub says that it runs a job script as a command', async (ctx) => {
     [
       0,
       'bsub: ./job.sh is run as a command, and its #BSUB lines ' +
-        "are not read; 'bsub < ./job.sh' hands in a job script\n",
+        "are ignored; use 'bsub < ./job.sh' to submit a job script\n",
     ],
   )
 })

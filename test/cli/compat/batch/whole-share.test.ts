@@ -91,8 +91,8 @@ t('each kind of thing that stays behind is named, and links inside stay links', 
     { path: 'linked', target: 'data' },
   ])
   assert.equal(err.split('\n').toSorted().slice(1), [
-    `gridnode: ${here}/a\\b is not sent: the path has a backslash`,
-    `gridnode: ${here}/caf\ufffd is not sent: its name is not in UTF-8`,
+    `gridnode: ${here}/a\\b is not sent: the path contains a backslash`,
+    `gridnode: ${here}/caf\ufffd is not sent: its name is not valid UTF-8`,
   ])
 })
 
@@ -121,7 +121,10 @@ t(
     // A directory with software in it is not hidden by the job's own.
     const [root, files, told] = await submit(`${rig.cwd}/env/bin/python ${rig.cwd}/ref/d/e`)
     assert.equal([root, files], [`${rig.cwd}/steps/b`, { x: '3' }])
-    assert.match(String(told), `${rig.cwd}/env/bin/python is software of this site and is not sent`)
+    assert.match(
+      String(told),
+      `${rig.cwd}/env/bin/python is installed at this site and is not sent`,
+    )
     assert.match(String(told), `${rig.cwd}/ref/d/e is not sent with the job`)
     assert.equal((await submit('cat /etc/hostname /usr/bin/env'))[2], '')
   },

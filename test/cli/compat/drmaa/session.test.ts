@@ -59,10 +59,10 @@ t('an array that has ended is asked for once, and open jobs each time', async (c
     [
       ['0', '1003_1', '256'],
       ['0', '1003_3', '258'],
-      ['18', 'there is no job 1003_4'],
+      ['18', 'job 1003_4 not found'],
       ['0', '64'],
       ['0', '32'],
-      ['23', 'it has not ended yet'],
+      ['23', 'the job has not finished yet'],
       ['0'],
       ['18', 'job 1003_1 was already reaped'],
       ['0'],

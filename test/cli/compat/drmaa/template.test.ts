@@ -197,12 +197,12 @@ t('what cannot be read is named', () => {
     ],
     [
       "drmaa_start_time: expected a time such as 2026/11/30 18:00, got 'soon'",
-      "drmaa_native_specification: expected closed quotes, got '-J \"a'",
-      "drmaa_job_category: expected none, but options in the native specification, got 'long'",
+      "drmaa_native_specification: expected balanced quotes, got '-J \"a'",
+      "drmaa_job_category: expected no category (use the native specification instead), got 'long'",
       "drmaa_start_time: expected a time such as 2026/11/30 18:00, got '13/01 25:00'",
       "drmaa_wd: expected $drmaa_incr_ph$ only in a bulk job, got 'd.$drmaa_incr_ph$'",
-      'expected 1 to 100000 tasks with numbers from 1 on, got 0-3:1',
-      'expected 1 to 100000 tasks with numbers from 1 on, got 1-3:0',
+      'expected 1 to 100000 tasks, numbered from 1 upward, got 0-3:1',
+      'expected 1 to 100000 tasks, numbered from 1 upward, got 1-3:0',
     ],
   )
 })

@@ -108,7 +108,7 @@ pbs('queues and nodes are shown in each form of the manual', async (ctx) => {
 pbs('qmsg is refused in words', async (ctx) => {
   const ran = await call(ctx, 'posix/qmsg', ['-O', 'hello', '1001'])
   assert.equal(ran.code, 1)
-  assert.match(ran.err, 'qmsg: a message cannot be written')
+  assert.match(ran.err, 'qmsg: writing a message to the output of a job is not supported')
 })
 
 const ge = suite('Grid Engine commands')

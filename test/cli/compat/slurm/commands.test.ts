@@ -78,7 +78,7 @@ t('squeue says when there is no such job, and refuses what it does not know', as
   assert.match(bad.err, 'squeue: error: Invalid job format specification: frob')
   const unknown = await call(ctx, 'slurm/squeue', ['--frobnicate'])
   assert.equal(unknown.code, 1)
-  assert.match(unknown.err, "squeue: error: option '--frobnicate' is not known here")
+  assert.match(unknown.err, "squeue: error: unsupported option '--frobnicate'")
 })
 
 t('batch commands say what they are and where their help is', async (ctx) => {
@@ -184,7 +184,7 @@ t('scontrol shows blocks of KEY=VALUE', async (ctx) => {
 t('a command that is not there is refused in words', async (ctx) => {
   const ran = await call(ctx, 'slurm/scontrol', ['update', 'JobId=1001'])
   assert.equal(ran.code, 1)
-  assert.match(ran.err, "scontrol: error: 'update JobId=1001' is not done by gridnode")
+  assert.match(ran.err, "scontrol: error: 'update JobId=1001' is not supported by gridnode")
 })
 
 t('jobs are named to scontrol in any of its ways, and clusters are all the one', async (ctx) => {

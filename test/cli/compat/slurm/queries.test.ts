@@ -90,7 +90,7 @@ t('-M selects the jobs at a site, and those that wait for it', async (ctx) => {
   assert.equal(await out(ctx, 'squeue -h -M gridnode -o %i', jobs), '1001\n1002\n1003\n1004\n')
   const unknown = await call(ctx, 'slurm/squeue', ['-M', 'nosuch'])
   assert.equal(unknown.code, 0)
-  assert.match(unknown.err, '--clusters=nosuch is ignored: no site has that name')
+  assert.match(unknown.err, '--clusters=nosuch is ignored: no such site')
 })
 
 t('sinfo shows the GPUs of each site', async (ctx) => {
