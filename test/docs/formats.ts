@@ -1,5 +1,5 @@
-// Reads the lines of fields in the documents, and compares them with a decoder: each field gets
-// a value that is just beyond its bounds, and the refusal has to name the bounds of the table.
+// Parses the field tables in the docs and compares them with a decoder: each field is given a value
+// just outside its limits, and the resulting error must state the documented limits.
 
 import type { Value } from '../../protocol/base/encoding.ts'
 
@@ -8,7 +8,7 @@ export interface Field {
   readonly type: string
   readonly isOptional: boolean
 }
-/** The fields of each line by its name. A line that is only a type has one field without a name. */
+/** The fields of each line, keyed by name. A line that is only a type has one unnamed field. */
 export type Formats = ReadonlyMap<string, readonly Field[]>
 type Members = Record<string, Value>
 interface Probe {
@@ -18,7 +18,7 @@ interface Probe {
   readonly at?: string
 }
 
-/** The lines of all code blocks in `text`; an indented line goes on with the one before. */
+/** Parses all code blocks in `text`; an indented line continues the previous one. */
 export function readFormats(text: string): Formats {
   const blocks = [...text.matchAll(/^```\n([^]*?)^```/gm)].map(([, block = '']) => block)
   const lines = blocks.join('').replaceAll(/\n +(?=\|)/g, '').replaceAll(/\n +/g, ' ').split('\n')
@@ -44,11 +44,11 @@ const parsed: Readonly<Record<string, readonly [sample: string, expected: string
 const ranges: Readonly<Record<string, readonly [number, number]>> = {
   count: [1, 1e9], tally: [0, Number.MAX_SAFE_INTEGER], permille: [1, 1e6], ms: [0, 8.64e15],
 }
-/** Beyond these a probe would be larger than the document may be. */
+/** Larger probes would exceed the document size limit. */
 const bytesProbed = 200_000
 const itemsProbed = 20_000
 
-/** What `refusalOf` does otherwise than the table says, a sentence each. */
+/** Returns one message for each difference between `refusalOf` and the table. */
 export function differences(
   fields: readonly Field[], formats: Formats, refusalOf: (document: Value) => string | undefined,
 ): string[] {
@@ -129,7 +129,7 @@ function probesOf(type: string, formats: Formats): Probe[] {
   if (type.startsWith('@')) return []
   if (type.startsWith('=')) {
     const words = type.slice(1).split('|')
-    // The word that tells forms of one kind apart is one of several.
+    // For the discriminator of a union, the error lists all variants.
     const one = words[0] === '*' ? '"[*]"' : `("${words[0]}"|one of .*\\b${words[0]}\\b)`
     return [{ value: 0, expected: words.length === 1 ? one : `one of ${words.join(', ')},` }]
   }

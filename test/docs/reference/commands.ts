@@ -1,4 +1,4 @@
-// docs/reference/commands.md: each command and its options, from the tables of `gridnode help`.
+// Generates docs/reference/commands.md from the tables behind `gridnode help`.
 
 import type { OptionSpec, OptionTable } from '../../../cli/base/arguments.ts'
 import { aliasRows, longForm, optionSections, otherNames, roles, sharedOptions, subcommandRows, usageLines, type Command } from '../../../cli/base/command.ts'
@@ -26,7 +26,7 @@ export async function commandsPage(): Promise<string> {
   ])
 }
 
-/** What the help prints elsewhere, or only in part. */
+/** Additions to help topics that the help prints elsewhere or only in part. */
 const beside: Readonly<Record<string, string>> = {
   expressions: table(['name', 'type', 'description'], Object.entries(requirementAttributes)
     .map(([name, { kind, help }]) => [code(name), kind, plain(help)])),
@@ -50,7 +50,7 @@ function section(name: string, command: Command, seen: Seen): string {
     `## \`gridnode ${name}\``,
     block(usageLines(name, commandTable[name]!, command)),
     plain(about),
-    others.length > 0 && `Other names: ${others.map(code).join(', ')}.`,
+    others.length > 0 && `Aliases: ${others.map(code).join(', ')}.`,
     subcommands.length > 0 && table(['subcommand', 'description'], subcommands.map((row) => {
       const [word, text] = row
       const { command: target } = commandTable[name]!.subcommands![word]!
@@ -59,7 +59,7 @@ function section(name: string, command: Command, seen: Seen): string {
     ...optionSections(Object.fromEntries(own)).map(([heading, group]) =>
       `${heading === 'Options' ? '' : `**${heading}**\n\n`}${optionTable(group)}`),
     ...groups.filter(isDescribedThere).map(([other, shared]) =>
-      `As for [${other}](#gridnode-${other}): ` +
+      `Options shared with [${other}](#gridnode-${other}): ` +
         `${shared.map(([key, spec]) => code(`--${spec.shownAs ?? key}`)).join(', ')}.`),
     aliases.length > 0 && table(['alias', 'description'],
       aliases.map(([alias, text]) => [code(alias), plain(text)])),

@@ -1,4 +1,4 @@
-// docs/reference/config.md: every key of gridnode.toml, from the schemas that read it.
+// Generates docs/reference/config.md from the schemas of gridnode.toml.
 
 import { configFormat, configKeys, defaultText, kindsText, reloadText, type ConfigKey } from '../../../node/config/reference.ts'
 import { code, page, plain, table } from './markdown.ts'
@@ -6,9 +6,9 @@ import { code, page, plain, table } from './markdown.ts'
 export function configPage(): string {
   const sections = [...Map.groupBy(configKeys(), ({ section }) => section)]
   return page([
-    '# The config',
-    'The keys of `gridnode.toml`, as `gridnode help config` prints them. ' +
-      '`npm run docs` makes this page from the program.',
+    '# Configuration',
+    'The keys of `gridnode.toml`, as printed by `gridnode help config`. ' +
+      '`npm run docs` generates this page from the source code.',
     plain(configFormat),
     ...sections.map(([section, keys]) => page([
       `## \`[${section}]\``, plain(reloadText(keys)), keyTable(keys),
@@ -18,7 +18,7 @@ export function configPage(): string {
 
 function keyTable(keys: readonly ConfigKey[]): string {
   const isForSome = keys.some((key) => kindsText(key) !== '')
-  const head = ['key', ...(isForSome ? ['only for'] : []), 'default', 'values', 'means']
+  const head = ['key', ...(isForSome ? ['applies to'] : []), 'default', 'values', 'description']
   return table(head, keys.map((key) => [
     key.name === '' ? 'any name' : code(key.name), ...(isForSome ? [kindsText(key)] : []),
     key.otherwise === undefined && key.byDefault !== undefined && !key.table

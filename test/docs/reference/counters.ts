@@ -1,4 +1,4 @@
-// docs/reference/counters.md: what each counter of a node counts.
+// Generates docs/reference/counters.md from the daemon's counter table.
 
 import { counterGroups, countersAbout } from '../../../node/http/api/counter-table.ts'
 import { code, page, plain, table } from './markdown.ts'
@@ -6,11 +6,11 @@ import { code, page, plain, table } from './markdown.ts'
 export function countersPage(): string {
   return page([
     '# Counters',
-    `${plain(countersAbout)} \`gridnode help counters\` prints them. ` +
-      '`npm run docs` makes this page from the program.',
+    `${plain(countersAbout)} \`gridnode help counters\` prints this list. ` +
+      '`npm run docs` generates this page from the source code.',
     ...counterGroups.flatMap(({ about, counters }) => [
       `## ${about}`,
-      table(['counter', 'counts'], Object.entries(counters).map(
+      table(['counter', 'description'], Object.entries(counters).map(
         ([name, counts]) => [code(name), plain(counts)],
       )),
     ]),

@@ -1,9 +1,9 @@
-// Finds what the comments in the sources say about the fields of records, for the reference of the
-// formats. It relies on the layout of this tree: two spaces a level, a comment above its field.
+// Extracts the comments on record fields from the source, for the formats reference. It relies on
+// the source layout: two spaces per level, with each comment above its field.
 
 import { read } from '../pages.ts'
 
-/** The comment above each field by its place, such as `jobDocumentShape.streams.join`. */
+/** Returns each field's comment, keyed by path, such as `jobDocumentShape.streams.join`. */
 export function fieldComments(path: string): ReadonlyMap<string, string> {
   const comments = new Map<string, string>()
   let above: { readonly indent: number; readonly name: string }[] = []

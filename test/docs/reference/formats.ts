@@ -1,5 +1,5 @@
-// docs/reference/formats.md: the fields of all that travels between sites, from the shapes that
-// read them and the comments beside these.
+// Generates docs/reference/formats.md: the fields of all data exchanged between sites, from their
+// schemas and the comments in those schemas.
 
 import * as messages from '../../../protocol/machine/model/messages.ts'
 import * as attributes from '../../../protocol/rules/jobs/file-attributes.ts'
@@ -9,7 +9,7 @@ import * as needs from '../../../protocol/rules/jobs/needs.ts'
 import * as request from '../../../protocol/rules/jobs/request.ts'
 import * as run from '../../../protocol/rules/jobs/run.ts'
 import * as unreturned from '../../../protocol/rules/jobs/unreturned.ts'
-import * as wishes from '../../../protocol/rules/jobs/constraints.ts'
+import * as constraints from '../../../protocol/rules/jobs/constraints.ts'
 import * as membership from '../../../protocol/rules/ledger/membership.ts'
 import { snapshotShapes } from '../../../protocol/rules/ledger/snapshot.ts'
 import * as announce from '../../../protocol/rules/market/announce.ts'
@@ -29,7 +29,7 @@ const modules = {
   'protocol/rules/jobs/request.ts': request,
   'protocol/rules/jobs/run.ts': run,
   'protocol/rules/jobs/unreturned.ts': unreturned,
-  'protocol/rules/jobs/constraints.ts': wishes,
+  'protocol/rules/jobs/constraints.ts': constraints,
   'protocol/rules/ledger/membership.ts': membership,
   'protocol/rules/market/announce.ts': announce,
   'protocol/rules/market/bid.ts': bid,
@@ -41,18 +41,18 @@ const modules = {
 /** The part of a shape that is printed. */
 interface AnyShape {
   readonly takes?: string
-  /** Of a record. */
+  /** The fields of a record. */
   readonly fields?: Fields
-  /** Of a list. */
+  /** The element type of a list. */
   readonly item?: AnyShape
-  /** Of a record that has several forms. */
+  /** The variants of a union. */
   readonly variants?: Readonly<Record<string, AnyShape>>
 }
 type Fields = Readonly<Record<string, AnyShape | { readonly optional: AnyShape }>>
-/** By the place of a field within its record, such as `streams.join`. */
+/** Keyed by the path of a field within its record, such as `streams.join`. */
 type Comments = ReadonlyMap<string, string>
 
-/** The comments of each record that has a name in the sources, by its fields. */
+/** The comments of each named record in the source, keyed by its fields object. */
 const commentsOf = new Map<object, Comments>()
 for (const [path, exported] of Object.entries(modules)) {
   const found = fieldComments(path)
@@ -67,18 +67,18 @@ for (const [path, exported] of Object.entries(modules)) {
 }
 const changes = request.changeShape.fields
 commentsOf.set(changes, new Map([
-  ...commentsOf.get(changes)!, ...commentsOf.get(wishes.constraintFields)!,
+  ...commentsOf.get(changes)!, ...commentsOf.get(constraints.constraintFields)!,
 ]))
 
 interface Place {
-  /** As the row names it, such as `chunks[].`. */
+  /** The path prefix shown in the row, such as `chunks[].`. */
   readonly shown: string
   readonly comments: Comments
-  /** The same among the comments, such as `chunks.`. */
+  /** The same prefix in the comment keys, such as `chunks.`. */
   readonly inComments: string
 }
 
-/** A row for each field, and below it those of the records in it. */
+/** Returns a row for each field, followed by the rows of its nested records. */
 function rowsOf(fields: Fields, { shown, comments, inComments }: Place): string[][] {
   const own = commentsOf.get(fields)
   return Object.entries(fields).flatMap(([name, field]) => {
@@ -101,11 +101,11 @@ function rowsOf(fields: Fields, { shown, comments, inComments }: Place): string[
 
 function takes({ takes: words = 'a record', item }: AnyShape): string {
   const kinds = Object.keys(item?.variants ?? {})
-  const told = kinds.length === 0 ? words : `${words} of the \`kind\` ${kinds.join(' or ')}`
-  return cell(told.replaceAll(`${Number.MAX_SAFE_INTEGER}`, '2^53 - 1'))
+  const text = kinds.length === 0 ? words : `${words} with \`kind\` ${kinds.join(' or ')}`
+  return cell(text.replaceAll(`${Number.MAX_SAFE_INTEGER}`, '2^53 - 1'))
 }
 
-/** Text with code in it, within a table. */
+/** Escapes text that contains inline code for a table cell. */
 function cell(text: string): string {
   return text.split(/(`[^`]*`)/).map((part, at) =>
     at % 2 === 1 ? part.replaceAll('|', '\\|') : part.replaceAll(/[|*<]/g, '\\$&')).join('')
@@ -116,10 +116,10 @@ function fieldsOf(shape: AnyShape): string {
 }
 
 function tableOf({ fields = {} }: AnyShape, place: Place): string {
-  return table(['field', 'is', 'means'], rowsOf(fields, place))
+  return table(['field', 'type', 'description'], rowsOf(fields, place))
 }
 
-/** The forms of a union, each under a heading. */
+/** Renders each variant of a union under its own heading. */
 function forms({ variants = {} }: AnyShape): (string | false)[] {
   const comments = commentsOf.get(variants) ?? new Map<string, string>()
   return Object.entries(variants).flatMap(([kind, shape]) => [
@@ -128,7 +128,7 @@ function forms({ variants = {} }: AnyShape): (string | false)[] {
   ])
 }
 
-/** Records of the tables in a snapshot, without comments: LEDGER explains them. */
+/** Returns the rows for the snapshot tables. LEDGER describes them, so comments are omitted. */
 function bookRows(): string[][] {
   const place = { comments: new Map<string, string>(), inComments: '' }
   return [...snapshotShapes].flatMap(([name, described]) => {
@@ -144,37 +144,41 @@ function bookRows(): string[][] {
 export function formatsPage(): string {
   return page([
     '# Formats',
-    'This page is normative: the fields of all that travels between sites, with their bounds. ' +
-      '`npm run docs` makes it from the code that reads them. The rules are in ' +
-      '[PROTOCOL](../PROTOCOL.md). [LEDGER](../LEDGER.md#fields) has the statements of the ledger.',
-    'Everything is [canonical JSON](../LEDGER.md#canonical-json). A field with a `?` may be ' +
-      'absent. `a[].b` is the field b of each record in the list a, `a[c].b` of those of the ' +
-      'kind c. Patterns are regular expressions. Task numbers stand in canonical ranges such as ' +
-      '`1-16,20`. Unknown keys are refused, but in offers and messages they are passed over.',
+    'This page is normative. It lists the fields and limits of all data exchanged between ' +
+      'sites. `npm run docs` generates it from the parsers. [PROTOCOL](../PROTOCOL.md) defines ' +
+      'the rules, and [LEDGER](../LEDGER.md#fields) defines the ledger statements.',
+    'All data is [canonical JSON](../LEDGER.md#canonical-json). A field marked `?` is ' +
+      'optional. `a[].b` is field b of each record in list a, and `a[c].b` is field b of the ' +
+      'records of kind c. Patterns are regular expressions. Task numbers are written as ' +
+      'canonical ranges, such as `1-16,20`. Unknown keys are rejected, except in offers and ' +
+      'messages, where they are ignored.',
     '## Job', 'A note of kind `job`, signed by `key` under `<user>/gridnode/user`.',
     fieldsOf(job.jobDocumentShape),
     '## Offer', 'A note of kind `offer`, signed by the site\'s statement key.',
     fieldsOf(offer.offerShape),
-    '## Call', 'A note of kind `announce`, signed likewise.', fieldsOf(announce.announcementShape),
-    '## Bid and refusal', 'Notes of these kinds, signed likewise.', ...forms(bid.bidResponseShape),
-    '## Joining', 'The token has at most 8 KiB.', fieldsOf(membership.joinTokenShape),
-    'The newcomer sends:', fieldsOf(membership.joinRequestShape),
-    'The sponsor answers:', fieldsOf(membership.joinResponseShape),
+    '## Call', "A note of kind `announce`, signed by the site's statement key.",
+    fieldsOf(announce.announcementShape),
+    '## Bid and refusal', "Notes of the following kinds, signed by the site's statement key.",
+    ...forms(bid.bidResponseShape),
+    '## Joining', 'The token is limited to 8 KiB.', fieldsOf(membership.joinTokenShape),
+    'The joining site sends:', fieldsOf(membership.joinRequestShape),
+    'The sponsor responds:', fieldsOf(membership.joinResponseShape),
     '## Messages',
-    'A message is one object with its `kind`, of at most 4 MiB. Unknown keys are passed over in ' +
-      'its records, too; not in `document`, whose hash is on the ledger. Notes are ' +
-      '[signed notes](../LEDGER.md#signed-notes) as texts. Messages may be lost, doubled or ' +
-      'late: a receiver can take each one at any time, and each wait has a retry.',
+    'A message is a single object with a `kind`, limited to 4 MiB. Unknown keys are also ' +
+      'ignored in nested records, except in `document`, whose hash is recorded in the ledger. ' +
+      'Notes are [signed notes](../LEDGER.md#signed-notes) encoded as strings. Messages may be ' +
+      'lost, duplicated or delayed: a receiver must handle any message at any time, and a site ' +
+      'that waits for a response retries.',
     ...forms(messages.messageShape),
     '## Requests',
     'A note of kind `request`, signed by `key` under `<user>/gridnode/user`, at most 128 KiB. ' +
-      'What each verb does is in [PROTOCOL](../PROTOCOL.md#requests).',
+      '[PROTOCOL](../PROTOCOL.md#requests) describes each verb.',
     fieldsOf(request.requestShape),
     '## Files', 'The root of a tree:', fieldsOf(manifest.rootShape),
     'The manifest:', fieldsOf(manifest.manifestShape),
     'The file `.gridnode-attributes`:', fieldsOf(attributes.attributesShape),
     '## The book',
-    'The records in [the book of a ledger](../LEDGER.md#the-book), by their tables.',
-    table(['field', 'is'], bookRows()),
+    'The records in [the book of a ledger](../LEDGER.md#the-book), grouped by table.',
+    table(['field', 'type'], bookRows()),
   ])
 }

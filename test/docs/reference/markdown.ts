@@ -1,6 +1,6 @@
-// Markdown that the generated pages are put together from: plain text, tables and blocks of code.
+// Markdown helpers for the generated pages: plain text, tables and code blocks.
 
-/** Text that holds no markup. A command that the text quotes becomes code. */
+/** Escapes plain text, and formats quoted commands as code. */
 export function plain(text: string): string {
   return text.split(/('gridnode [^']+')/)
     .map((part, i) => i % 2 === 1 ? code(part.slice(1, -1)) : part.replaceAll(/[|*<[\]`]/g, '\\$&'))
@@ -19,7 +19,7 @@ export function block(lines: readonly string[]): string {
   return lines.map((line) => `    ${line}`.trimEnd()).join('\n')
 }
 
-/** The parts of a page, with an empty line between them. */
+/** Joins the parts of a page with blank lines. */
 export function page(parts: readonly (string | false)[]): string {
   return `${parts.filter((part) => part !== false).join('\n\n')}\n`
 }

@@ -1,5 +1,5 @@
-// The pages of docs/reference/: each is made by one function from the tables that the program uses.
-// A new page is a new line here; `npm run docs` writes all of them.
+// Maps each page of docs/reference/ to the function that generates it from the program's tables.
+// Register a new page here; `npm run docs` writes all pages.
 
 import { apiPage } from './api.ts'
 import { commandsPage } from './commands.ts'

@@ -1,5 +1,5 @@
-// What docs/reference/scripts.md says of each scheduler beside what the readers of scripts tell,
-// and directives as people write them: an example of every option that counts for its value.
+// Per-scheduler text for docs/reference/scripts.md that the script parsers cannot provide, and
+// typical directives: an example of every option whose value matters.
 
 import type { Flavor } from '../../../cli/compat/batch/version-help.ts'
 import { lsfOptions } from '../../../protocol/scripts/lsf/script.ts'
@@ -11,10 +11,10 @@ import { sbatchOptionNames } from '../../../protocol/scripts/slurm/options.ts'
 export interface Scheduler {
   readonly title: string
   readonly prefix: string
-  readonly flavour: Flavor
-  /** All that the scheduler knows. */
+  readonly flavor: Flavor
+  /** All options of the scheduler. */
   readonly options: readonly string[]
-  /** How its directives are found and counted. */
+  /** How its directives are parsed, and their precedence. */
   readonly reads: string
   readonly patterns: string
   readonly launcher?: string
@@ -25,7 +25,7 @@ const letters = (all: string): string[] => all.replaceAll(':', '').split('').map
 const dashed = (names: Iterable<string>): string[] => [...names].map((name) => `-${name}`)
 
 const aprun = '`aprun` starts `-n` processes, or with `-B` one for each slot of the job; `-N`, ' +
-  '`-d` and `-e` are honoured. It sets `ALPS_APP_PE`.'
+  '`-d` and `-e` are supported. It sets `ALPS_APP_PE`.'
 
 const bothPbs = [
   '-N count', '-l walltime=2:00:00', '-l nodes=2:ppn=4', '-l ncpus=4', '-l mem=4gb',
@@ -39,17 +39,18 @@ const bothPbs = [
 
 export const schedulers: Readonly<Record<Dialect, Scheduler>> = {
   slurm: {
-    title: 'Slurm', prefix: '#SBATCH', flavour: 'slurm',
+    title: 'Slurm', prefix: '#SBATCH', flavor: 'slurm',
     options: sbatchOptionNames.map((name) => `--${name}`),
-    reads: 'Read as Slurm 22.05 does: in the first column, up to the first command; an unquoted ' +
-      '`#` starts a comment; the script starts with `#!` and has no DOS line breaks. Of an ' +
-      'option the last counts. An account is taken in lower case, a walltime is rounded up to a ' +
-      'minute. `hetjob` separates the components of a job of several kinds of nodes.',
-    patterns: '`%j` `%A` `%a` `%x` `%u` `%N` `%n` `%%`, with a width as in `%4a`; `%j` of an ' +
-      'array is `ID_TASK`, unless the pattern has `%a`, too',
-    launcher: '`srun` starts the command as often as the job has tasks, or as `-n` says, each ' +
-      'with its `SLURM_PROCID`. `-o`, `-e`, `-c`, `-D`, `--gpus-per-task`, `--multi-prog` and ' +
-      '`--mpi=none` (no `mpiexec`) are honoured.',
+    reads: 'Parsed as in Slurm 22.05: a directive starts in the first column, and parsing ' +
+      'stops at the first command. An unquoted `#` starts a comment. The script must start with ' +
+      '`#!` and must not contain DOS line breaks. The last occurrence of an option takes ' +
+      'precedence. Account names are converted to lower case, and the walltime is rounded up to ' +
+      'whole minutes. `hetjob` separates the components of a heterogeneous job.',
+    patterns: '`%j` `%A` `%a` `%x` `%u` `%N` `%n` `%%`, with an optional width as in `%4a`. ' +
+      'In an array, `%j` expands to `ID_TASK` unless the pattern also contains `%a`',
+    launcher: '`srun` starts one process per task of the job, or the number given by `-n`, ' +
+      'each with its own `SLURM_PROCID`. `-o`, `-e`, `-c`, `-D`, `--gpus-per-task`, ' +
+      '`--multi-prog` and `--mpi=none` (which disables `mpiexec`) are supported.',
     examples: [
       '--job-name=count', '--array=0-15%4', '--time=2:00:00', '--ntasks=8',
       '--nodes=2 --ntasks-per-node=4', '--nodes=2 --tasks-per-node=4', '--cpus-per-task=4',
@@ -67,11 +68,11 @@ export const schedulers: Readonly<Record<Dialect, Scheduler>> = {
     ],
   },
   pbs: {
-    title: 'PBS Pro and OpenPBS', prefix: '#PBS', flavour: 'posix',
+    title: 'PBS Pro and OpenPBS', prefix: '#PBS', flavor: 'posix',
     options: letters(pbsLetters.pbs),
-    reads: 'After blanks, up to the first command (a line with `:` is none); a backslash joins ' +
-      'lines. Of `-l` the first of a name counts, of other options the last. A comment after ' +
-      'options is an error.',
+    reads: 'A directive may be indented, and parsing stops at the first command (a `:` line ' +
+      'is not a command). A backslash continues a line. For `-l`, the first value of a resource ' +
+      'takes precedence; for other options, the last. A comment after the options is an error.',
     patterns: '`$PBS_JOBID`, `$PBS_JOBNAME`, `$PBS_ARRAY_INDEX`, `^array_index^`',
     launcher: aprun,
     examples: [
@@ -81,10 +82,10 @@ export const schedulers: Readonly<Record<Dialect, Scheduler>> = {
     ],
   },
   torque: {
-    title: 'Torque', prefix: '#PBS', flavour: 'torque', options: letters(pbsLetters.torque),
-    reads: 'As for PBS Pro, but of `-l` the last of a name counts, and words that belong to no ' +
-      'option are passed over. A script is taken for one of Torque when it says what only Torque ' +
-      'takes, or with `--dialect torque`.',
+    title: 'Torque', prefix: '#PBS', flavor: 'torque', options: letters(pbsLetters.torque),
+    reads: 'Parsed as for PBS Pro, except that the last `-l` value of a resource takes ' +
+      'precedence and arguments that are not part of an option are ignored. A script is treated ' +
+      'as a Torque script if it uses Torque-only syntax, or with `--dialect torque`.',
     patterns: '`$PBS_JOBID`, `$PBS_JOBNAME`, `$PBS_ARRAYID`',
     launcher: aprun,
     examples: [
@@ -93,15 +94,15 @@ export const schedulers: Readonly<Record<Dialect, Scheduler>> = {
     ],
   },
   lsf: {
-    title: 'LSF', prefix: '#BSUB', flavour: 'lsf', options: dashed(lsfOptions.keys()),
-    reads: '`#BSUB` or `# BSUB` on any line of the script. A word that starts with `#` ends its ' +
-      'line, a backslash joins lines. The first of an option counts, several `-R` are merged. ' +
-      'Without `#!` the script is run by `/bin/sh`. `-M` counts KB, `-W` minutes or ' +
-      'hours:minutes.',
+    title: 'LSF', prefix: '#BSUB', flavor: 'lsf', options: dashed(lsfOptions.keys()),
+    reads: '`#BSUB` or `# BSUB` may appear on any line of the script. A word that starts ' +
+      'with `#` begins a comment, and a backslash continues a line. The first occurrence of an ' +
+      'option takes precedence, but multiple `-R` options are merged. A script without `#!` is ' +
+      'run by `/bin/sh`. `-M` is in KB, and `-W` is in minutes or hours:minutes.',
     patterns: '`%J`, `%I`',
-    launcher: '`jsrun` turns resource sets into tasks: `-n` sets with `-a` tasks each, or `-p` ' +
-      'tasks; without a number as many as there is room for by `-c` and `-r`. `-g`, `-o`, `-k`, ' +
-      '`-t`, `-h`, `-E` and `-D` are honoured. It sets `PMIX_RANK`.',
+    launcher: '`jsrun` converts resource sets to tasks: `-n` sets of `-a` tasks each, or `-p` ' +
+      'tasks. Without a count, it starts as many as `-c` and `-r` allow. `-g`, `-o`, `-k`, ' +
+      '`-t`, `-h`, `-E` and `-D` are supported. It sets `PMIX_RANK`.',
     examples: [
       '-J count', '-J "count[1-9]%2"', '-W 2:00', '-n 4', '-n 8 -R "span[ptile=4]"',
       '-n 4 -R "span[hosts=1]"', '-nnodes 2', '-n 2 -R "affinity[core(4)]"',
@@ -118,14 +119,14 @@ export const schedulers: Readonly<Record<Dialect, Scheduler>> = {
     ],
   },
   grid_engine: {
-    title: 'Grid Engine', prefix: '#$', flavour: 'grid_engine',
+    title: 'Grid Engine', prefix: '#$', flavor: 'grid_engine',
     options: dashed(Object.keys(gridEngineArgCounts)),
-    reads: 'Read as Grid Engine 8.1.9 does: in the first column, on any line of the script, cut ' +
-      'at its first `#`. A word that belongs to no option is an error, and from its first quote ' +
-      'on the rest of a line is one word. Of an option the last counts. Memory is that of a ' +
-      'slot, and of several such limits the largest counts. A resource with a whole number that ' +
-      'nothing is known of is taken for a licence. Without an array ' +
-      '`SGE_TASK_ID` is `undefined`.',
+    reads: 'Parsed as in Grid Engine 8.1.9: a directive starts in the first column of any ' +
+      'line and ends at the next `#`. An argument that is not part of an option is an error. ' +
+      'From the first quote, the rest of the line is a single argument. The last occurrence of ' +
+      'an option takes precedence. Memory is per slot, and the largest of several memory limits ' +
+      'applies. An unknown resource with an integer value is treated as a license. Outside an ' +
+      'array, `SGE_TASK_ID` is `undefined`.',
     patterns: '`$JOB_NAME`, `$JOB_ID`, `$TASK_ID`, `$USER`, `$HOSTNAME`',
     examples: [
       '-N count', '-l h_rt=2:00:00', '-l h_rt=2:00:00,s_rt=1:55:00', '-pe smp 4', '-t 1-9:2',

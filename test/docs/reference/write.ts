@@ -1,4 +1,4 @@
-// `npm run docs`: writes the pages of docs/reference/, after a change of what they are made from.
+// `npm run docs`: regenerates the pages of docs/reference/.
 
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,9 +1,8 @@
-// Bugs that are planted in the sources for one run, in the memory of one worker and nowhere else:
-// each is a change of a file's text, and a change that no longer fits is an error. What the
-// simulator finds of them is what its silence about our own code is worth. The runs that find them
-// stand in finds.json.
+// Mutants: bugs injected into the source for one run, only in the memory of one worker. Each is a
+// text edit, and an edit that no longer applies is an error. They measure how well the simulator
+// detects bugs. finds.json lists the runs that detect them.
 
-/** A change of text; `find` occurs exactly once in the file. */
+/** A text edit; `find` occurs exactly once in the file. */
 export interface Edit {
   readonly file: string
   readonly find: string
@@ -12,7 +11,7 @@ export interface Edit {
 
 export interface Mutant {
   readonly name: string
-  /** What goes wrong, for the table. */
+  /** Description of the bug, shown in the table. */
   readonly says: string
   readonly edits: readonly Edit[]
 }
@@ -147,7 +146,8 @@ export const mutants: readonly Mutant[] = [
           `    if (auction.entries[from]?.kind === 'silent') ` +
           `setEntry(turn, key, from, { kind: 'late' })\n`,
         replace:
-          `    const late = said.kind === 'bid' && bidEntry(turn, auction, said, message)\n` +
+          `    const late = response.kind === 'bid' &&\n` +
+          '      bidEntry(turn, documentOf(turn, auction.job), response, message)\n' +
           `    if (late) return setEntry(turn, key, from, late)\n`,
       },
     ],
@@ -196,8 +196,8 @@ export const mutants: readonly Mutant[] = [
     edits: [
       {
         file: 'protocol/machine/host/tranches.ts',
-        find: '  return strictness[said] > strictness[known] ? said : known\n',
-        replace: '  return said\n',
+        find: '  return strictness[received] > strictness[known] ? received : known\n',
+        replace: '  return received\n',
       },
     ],
   },
@@ -220,8 +220,8 @@ export const mutants: readonly Mutant[] = [
     edits: [
       {
         file: 'protocol/machine/restart.ts',
-        find: `    if (task.state === 'returning') askResult(turn, task)\n`,
-        replace: `    if (task.state === 'done') askResult(turn, task)\n`,
+        find: `    if (task.state === 'returning') fetchResult(turn, task)\n`,
+        replace: `    if (task.state === 'done') fetchResult(turn, task)\n`,
       },
     ],
   },
@@ -323,14 +323,14 @@ export const mutants: readonly Mutant[] = [
     edits: [
       {
         file: 'protocol/machine/model/current-job.ts',
-        find: '  const free = subtractRanges(commonRanges(tasks, orders.ready), orders.held)\n',
-        replace: '  const free = subtractRanges(tasks, orders.held)\n',
+        find: '  const free = subtractRanges(commonRanges(tasks, control.ready), control.held)\n',
+        replace: '  const free = subtractRanges(tasks, control.held)\n',
       },
     ],
   },
 ]
 
-/** What was changed; an error when it does not stand there exactly once. */
+/** Returns the edited source. Throws unless `find` occurs exactly once. */
 export function edited(source: string, { file, find, replace }: Edit): string {
   const parts = source.split(find)
   if (parts.length !== 2) {
