@@ -124,7 +124,7 @@ t('a process is begun once, also by a host that has started anew', async (ctx) =
     return answer['over'] === 1 ? answer : undefined
   })
   assert.equal(first['code'], 0)
-  assert.match(String((await ask(door, tasks.ada, now))['detail']), 'over')
+  assert.match(String((await ask(door, tasks.ada, now))['detail']), 'has ended')
 })
 
 t('a process ends as soon as who began it leaves', async (ctx) => {

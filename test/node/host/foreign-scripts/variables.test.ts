@@ -399,7 +399,10 @@ t('[VAR-2] aprun: as many processes as it says, or as the job has slots', (ctx) 
 
 t('[VAR-2] jsrun and aprun refuse in words what they cannot do', (ctx) => {
   const cases = [
-    [lsfTask(ctx, 'jsrun -n 4 -r 2 true', twoNodes), 'jsrun: error: this host has no jsrun'],
+    [
+      lsfTask(ctx, 'jsrun -n 4 -r 2 true', twoNodes),
+      'jsrun: error: cannot start tasks on 2 nodes: this host has no jsrun',
+    ],
     [lsfTask(ctx, 'jsrun --erf_input=file true'), '--erf_input is not supported here'],
     [lsfTask(ctx, 'jsrun -n x true'), "expected a number, got 'x'"],
     [pbsTask(ctx, 'aprun -n 8 -N 4 true', twoNodes), 'cannot start tasks on 2 nodes'],
