@@ -120,6 +120,10 @@ function variables(dialect: Dialect): string[] {
     walltime_seconds: 1,
   } as unknown as JobDocument
   const preface = dialectPreface({ document, job, tasks: [[1, 9]], task: 7, home: '', site: '' })
-  const own = preface!.split('GN_PROGRAM_END\n').at(-1)!
-  return [...own.matchAll(/^export ([A-Z_]+)=/gm)].map(([, name = '']) => name)
+  // Skip the helper programs that the preface embeds as here-documents.
+  const own = preface!.replaceAll(/<<'GN_PROGRAM_END'\n[^]*?^GN_PROGRAM_END$/gm, '')
+  const exported = own.matchAll(/^(?:\[ -n "\$PBS_JOBCOOKIE" \] \|\| )?export ([A-Z_]+)=/gm)
+  const names = new Set([...exported].map(([, name = '']) => name))
+  if (names.size === 0) throw new Error(`no variables found in the preface for ${dialect}`)
+  return [...names]
 }
