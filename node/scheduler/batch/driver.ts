@@ -59,6 +59,7 @@ import {
   queryRows,
   restoreTranche,
   targetOf,
+  unfinishedTasks,
   usersOf,
   type Note,
   type Scheduler,
@@ -478,12 +479,6 @@ export class BatchDriver implements Driver {
     const refusal = this.#dialect.refuse?.(submission, capacity)
     return refusal ?? checkWalltime(submission, capacity, this.#dialect.queue)
   }
-}
-
-function unfinishedTasks(tranche: Tranche, taskIndexes: readonly number[] | 'all'): BatchTask[] {
-  return tranche.tasks
-    .filter((task) => task.status.kind !== 'ended')
-    .filter((task) => taskIndexes === 'all' || taskIndexes.includes(task.taskIndex))
 }
 
 /** Orders job IDs by their numeric prefix, oldest first. */

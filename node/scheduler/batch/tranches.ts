@@ -163,3 +163,12 @@ export async function cancelJobs(
     dialect.readCancelled(await shell.run({ ...command, account }, signal))
   }
 }
+
+export function unfinishedTasks(
+  tranche: Tranche,
+  taskIndexes: readonly number[] | 'all',
+): BatchTask[] {
+  return tranche.tasks
+    .filter((task) => task.status.kind !== 'ended')
+    .filter((task) => taskIndexes === 'all' || taskIndexes.includes(task.taskIndex))
+}
