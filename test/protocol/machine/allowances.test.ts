@@ -192,7 +192,7 @@ t('an allowance that never covers a task keeps nobody waiting for ever', () => {
   assert.equal(
     noteOf(home!, job),
     'no eligible site: the job needs up to 0.061 cr for one task; ' +
-      `${user} gets 0.0305 cr a month`,
+      `${user} is allowed 0.0305 cr per month`,
   )
   assert.equal(
     view(home!).get('jobs', job.id)!.wait?.obstacle?.advice,

@@ -212,7 +212,8 @@ t('[LATE-2] a job that lacked money and not room says so when its time is over',
   assert.equal(
     jobOf(home, job).note,
     'cannot finish by 2025-06-15 15:21:40Z: the fastest site, ' +
-      'site-b.example, could not accept it: one task may cost 0.601 cr, but the budget has 0.000001 cr left',
+      'site-b.example, could not accept it: one task may cost 0.601 cr, ' +
+      'but the budget has 0.000001 cr left',
   )
 })
 

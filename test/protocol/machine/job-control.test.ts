@@ -569,7 +569,8 @@ t('[JOB-9] what can never be fulfilled ends, and says which', () => {
   assert.equal([ok!.state.kind, corr!.state.kind], ['ended', 'ended'])
   assert.match(
     ok!.note,
-    `4 cancelled: dependency afterok:${parent.id} can never be satisfied: the job's final state is cancelled`,
+    `4 cancelled: dependency afterok:${parent.id} can never be satisfied: ` +
+      `the job's final state is cancelled`,
   )
   assert.match(corr!.note, 'its task 1 did not succeed')
   assert.equal([notOk!.round, begun!.round], [1, 1])

@@ -527,7 +527,8 @@ grid('knows until when and for how much, in the words of each scheduler', () => 
     atMost: { core_hour: 2_000_000n, gpu_hour: 1_500_000n },
   })
   assert.equal(faults(script('#GRID --at-most cpu=2')), [
-    'line 2: #GRID --at-most: expected a price in credits per task, core-hour, gib-hour or gpu-hour, such ' +
+    'line 2: #GRID --at-most: expected a price in credits per task, ' +
+      'core-hour, gib-hour or gpu-hour, such ' +
       "as core-hour=2, got 'cpu=2'",
   ])
   assert.equal(faults(script('#GRID --deadline soon', '#SBATCH --deadline=soon')).length, 2)

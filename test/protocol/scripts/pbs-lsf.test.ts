@@ -141,7 +141,8 @@ t('Torque', () =>
     ['#PBS -l nodes=1:ppn=2#shared', '2c'],
     [
       '#PBS -l nodes=n01',
-      'refused line 1: #PBS -l nodes n01: n01 is cluster-specific, and the job may run elsewhere; ' +
+      'refused line 1: #PBS -l nodes n01: n01 is cluster-specific, and the ' +
+        'job may run elsewhere; ' +
         "override it by stating the job's requirements with --require (--require true for none)",
     ],
     ['#GRID --require true\n#PBS -l nodes=2:ppn=4:intel', '2x4c0M0g'],

@@ -83,9 +83,11 @@ t('a document that says something else than its statement is found', () => {
   const at = (kind: string): number =>
     entries.findIndex((note) => note.startsWith(`gridnode/v1/${kind}\n`))
   assert.equal(audited(host, [tranche, meter]).findings, [
-    `${at('hold')} I13 its tranche document does not match: the hold is for 2 tasks, but the document ` +
+    `${at('hold')} I13 its tranche document does not match: the hold is ` +
+      `for 2 tasks, but the document ` +
       'lists 1-3',
-    `${at('usage')} I13 its meter document does not match: claimed core_s is 1, but the reports total 0`,
+    `${at('usage')} I13 its meter document does not match: claimed core_s ` +
+      `is 1, but the reports total 0`,
   ])
 })
 
