@@ -108,8 +108,8 @@ t('init touches nothing that is there, and leaves nothing when it fails', async 
     [{ site: 'Site B' }, /expected a site name .* got "Site B"/],
     [{ site: 'b', found: 'Big Grid' }, /expected a federation name .* got "Big Grid"/],
     [{ site: 'b', listen: ['nowhere'] }, /network.listen: expected a list of at most 16 addresses/],
-    [{ site: 'b', set: { 'market.lease': '10' } }, /market.lease: expected a time/],
-    [{ site: 'b', cores: 0 }, /scheduler.cores: expected a whole number/],
+    [{ site: 'b', set: { 'market.lease': '10' } }, /market.lease: expected a duration/],
+    [{ site: 'b', cores: 0 }, /scheduler.cores: expected an integer/],
   ] as const) {
     await assert.rejects(init({ directory: fresh, listen, ...options }), pattern)
   }
@@ -127,7 +127,7 @@ t('init says whether the scheduler answers', async (ctx) => {
       scheduler: 'slurm',
       set: { 'scheduler.bin': JSON.stringify(bin), 'scheduler.conf': '"/some/slurm.conf"' },
     })
-    assert.match(made.notes.at(-1) ?? '', /no job accounts.*takes no guest jobs/)
+    assert.match(made.notes.at(-1) ?? '', /no job accounts.*accepts no guest jobs/)
     return made.notes.slice(0, -1).join('\n')
   }
   assert.match(await slurm(), /Slurm is not responding yet \(cannot start .*sinfo/)
@@ -158,7 +158,7 @@ t('join makes a member, with the ledger that its sponsor has', async (ctx) => {
   assert.ok(!existsSync(join(directory, 'join.pending')))
   await assert.rejects(
     join_(directory, sponsor.invite()),
-    /site-b.example is a member of test already .*gridnode start --dir/,
+    /site-b.example is already a member of test .*gridnode start --dir/,
   )
   const third = await newSite(ctx, 'site-0.example')
   assert.equal((await join_(third, sponsor.invite())).members.length, 3)
@@ -179,7 +179,7 @@ t('join can be repeated when the answer was lost, with the same token', async (c
 t('join says what is wrong with a token, before it asks anybody', async (ctx) => {
   const sponsor = await startSponsor(ctx, 'site-a.example')
   const directory = await newSite(ctx, 'site-b.example')
-  await assert.rejects(join_(directory, 'hello'), /invalid join token: expected a text that/)
+  await assert.rejects(join_(directory, 'hello'), /invalid join token: expected the prefix/)
   await assert.rejects(join_(directory, sponsor.invite().slice(0, -7)), /truncated or modified/)
   await assert.rejects(
     join_(directory, sponsor.invite({ expires: 1_000 })),
@@ -190,7 +190,7 @@ t('join says what is wrong with a token, before it asks anybody', async (ctx) =>
   const none = join(ctx.tmp(), 'none')
   await assert.rejects(join_(none, sponsor.invite()), /create one with 'gridnode init'/)
   const same = await newSite(ctx, 'site-a.example')
-  await assert.rejects(join_(same, sponsor.invite()), /made by site-a.example itself/)
+  await assert.rejects(join_(same, sponsor.invite()), /issued by site-a.example itself/)
   assert.equal(sponsor.requests, [])
 })
 
@@ -203,14 +203,17 @@ t('join passes on why the sponsor refuses, and changes nothing', async (ctx) => 
   const second = await newSite(ctx, 'site-c.example')
   await assert.rejects(
     join_(second, token),
-    /site-a.example refuses: the token was already used by/,
+    /site-a.example rejected the request: the token was already used by/,
   )
   await assert.rejects(
     join_(second, sponsor.invite({ secret: '00'.repeat(16) })),
-    /refuses: unknown or expired token/,
+    /rejected the request: unknown or expired token/,
   )
   const impostor = await newSite(ctx, 'site-b.example')
-  await assert.rejects(join_(impostor, sponsor.invite()), /site named site-b.example is a member/)
+  await assert.rejects(
+    join_(impostor, sponsor.invite()),
+    /site named site-b.example is already a member/,
+  )
   assert.equal(ledgerHead(await tablesOf(second)), undefined)
   assert.equal((await join_(second, sponsor.invite())).members.length, 3)
 })
@@ -224,7 +227,7 @@ t('join names the addresses of a sponsor that does not answer', async (ctx) => {
   })
   await assert.rejects(join_(directory, stranger), /site-a.example did not respond. Tried \/ip4/)
   await sponsor.stop()
-  const error = await assert.rejects(join_(directory, token), /The token can be used again/)
+  const error = await assert.rejects(join_(directory, token), /The token can be reused/)
   assert.match(error.message, sponsor.addresses[0] ?? 'none')
   assert.equal(ledgerHead(await tablesOf(directory)), undefined)
 })

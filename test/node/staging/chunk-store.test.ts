@@ -256,7 +256,7 @@ t('a damaged owner file stops the collection and names itself', async (ctx) => {
   const store = await open(directory, { graceMs: 0, now: () => Date.now() + 1e9 })
   const hash = await put(store, 'x')
   writeFileSync(join(directory, 'owners', 'job'), `${hash}\nabc`)
-  const error = await assert.rejects(store.gc(), /owners\/job is damaged/)
+  const error = await assert.rejects(store.gc(), /owners\/job is corrupt/)
   assert.equal(codeOf(error), 'SPOOL_BROKEN')
   assert.ok(await store.has(hash))
 })
@@ -307,7 +307,7 @@ t('a full disk is a full spool', () => {
   assert.equal(codeOf(error), 'SPOOL_FULL')
   assert.match(
     error instanceof Error ? error.message : '',
-    /\/spool is full: 5 MiB .* disk has left/,
+    /\/spool is full: another 5 MiB .* free disk space/,
   )
 })
 

@@ -109,7 +109,7 @@ t('a file below a file, a reserved name: refused', async (ctx) => {
       { from: 'a', to: 'f' },
       { from: 'b', to: 'f/g' },
     ],
-    /"f\/g" meets "f"/,
+    /"f\/g" conflicts with the file or empty directory "f"/,
   )
   await refused([{ from: '.' }], /"\.gridnode" starts with '\.gridnode'/)
   await refused([{ from: '.gridnode/x' }], /is reserved for gridnode/)

@@ -280,7 +280,7 @@ t('a tree larger than the spool is refused before its first chunk', async (ctx) 
   const wire = wireTo(home.store)
   const error = await assert.rejects(
     fetchTree(into(host, tree, wire)),
-    /the spool .* is full: 5 MiB/,
+    /the spool .* is full: another 5 MiB/,
   )
   assert.equal(codeOf(error), 'SPOOL_FULL')
   assert.equal(wire.asked.length, 2, 'root and manifest')

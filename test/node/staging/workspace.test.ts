@@ -138,7 +138,7 @@ t('no room on the disk is told before anything is written', async (ctx) => {
   ctx.after(() => full.close())
   const error = await assert.rejects(
     full.place(manifest, full.directory(tranche, 0)),
-    /is full: 1 B more/,
+    /is full: another 1 B/,
   )
   assert.equal(codeOf(error), 'SPOOL_FULL')
   assert.equal(readdirSync(spool), [])
