@@ -60,7 +60,7 @@ offers('shows what one task can have together, where no queue has the most of al
     'GET /v1/offers': { json: offerRows.map((row) => ({ ...row, largest })) },
   })
   const ran = await run(ctx, ['offers', '--dir', directory, 'a.example'], wide)
-  assert.match(ran.out, / max task +64 cores, 64 GiB, 1h\n +together +4 cores, 8 GiB, 7d\n/)
+  assert.match(ran.out, / max task +64 cores, 64 GiB, 1h\n +max task +4 cores, 8 GiB, 7d\n/)
 })
 
 offers('shows one site in full, and names the known ones for an unknown one', async (ctx) => {
