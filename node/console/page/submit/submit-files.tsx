@@ -49,7 +49,7 @@ export function Files({
   return (
     <div class="drop">
       <p>
-        Input files: drop them here, or choose{' '}
+        Drop inputs here, or choose{' '}
         <button type="button" class="link" onClick={() => files.current!.click()}>
           files
         </button>{' '}

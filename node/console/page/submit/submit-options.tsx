@@ -28,7 +28,7 @@ const first: readonly Field[] = [
     option: 'out',
     label: 'outputs, one pattern per line',
     isList: true,
-    example: 'all new and changed files',
+    example: 'results/*.csv',
   },
 ]
 const further: readonly Field[] = [
