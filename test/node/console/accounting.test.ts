@@ -94,7 +94,7 @@ t('what a job has cost at another site, for the administrator and for an auditor
   await page.waitForSelector('text=No tasks are running here')
   await hasNoFaults(page)
   await page.fill('[name=reason]', 'new disks')
-  await page.click('text=Drain a.example')
+  await page.click('button:text-is("Drain a.example")')
   await page.waitForSelector('text=accepts no new work: new disks')
   await page.click('text="Resume"')
   await page.click('.foot a:text-is("queue")')

@@ -160,7 +160,7 @@ t('what it may cost, in the words of the page', () => {
   ].map((one) => startText(one, 1))
   assert.equal(
     [...starts, startText(site, 4)],
-    ['now', 'when cores are free', 'behind 7 tasks, 1.50x as fast', '1 of 4 now'],
+    ['now', 'when cores are free', 'after 7 queued tasks, 1.50x as fast', '1 of 4 now'],
   )
   const { job, ...rest } = read('#!/bin/sh\n#SBATCH -c 2 --mem=1G -t 2:00:00\n')
   assert.equal(
