@@ -259,7 +259,7 @@ t('offers what its default queues give, and names a licence that LSF has not', a
   }
   const shell = (code: number, stdout: string) => ({
     ...batchShell({}, {}),
-    ask: async ([program = '']: readonly string[]) => fixture('lsf', said[program] ?? ''),
+    output: async ([program = '']: readonly string[]) => fixture('lsf', said[program] ?? ''),
     run: async () => ({ code, stdout, stderr: '' }),
   })
   const offered = async (code: number, stdout: string, queue = {}): Promise<unknown[]> => {

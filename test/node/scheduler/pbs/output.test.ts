@@ -417,7 +417,7 @@ t('offers what the default queue gives, and names a licence that the server has 
   const signal = new AbortController().signal
   const shell = (answers: Readonly<Record<string, string>>) => ({
     ...batchShell({}, {}),
-    ask: async (argv: readonly string[]) => answers[argv.slice(0, 2).join(' ')] ?? '',
+    output: async (argv: readonly string[]) => answers[argv.slice(0, 2).join(' ')] ?? '',
   })
   const server = {
     pbs_version: '23.06',

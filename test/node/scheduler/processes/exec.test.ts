@@ -83,12 +83,12 @@ runs('ends a command when the caller gives up', async (run) => {
   const caller = new AbortController()
   const running = run(['sleep', '1000'], { timeoutMs, signal: caller.signal })
   caller.abort(new Error('no longer wanted'))
-  assert.equal(codeOf(await assert.rejects(running, /sleep was stopped/)), 'aborted')
+  assert.equal(codeOf(await assert.rejects(running, /sleep was aborted/)), 'aborted')
 })
 
 runs('reads no more than it was allowed to', async (run) => {
   const options = { timeoutMs, outputBytesMax: 10_000 }
-  const error = await assert.rejects(run(['yes'], options), /over 10000 bytes/)
+  const error = await assert.rejects(run(['yes'], options), /exceeds 10000 bytes/)
   assert.equal(codeOf(error), 'malformed')
 })
 

@@ -83,7 +83,9 @@ t('the view works', async (ctx) => {
 t('a bubblewrap that fails is reported with its message', async (ctx) => {
   install(ctx, { bwrap: 'echo "bwrap: No permissions" >&2; exit 1' })
   const fault = 'bwrap exited with code 1: bwrap: No permissions'
-  assert.equal(await openSandbox({ kind: 'auto', hide: [], show: [], network: true }), { fault })
+  assert.equal(await openSandbox({ kind: 'auto', hide: [], show: [], network: true }), {
+    error: fault,
+  })
   const { notes } = await init({ directory: join(ctx.tmp(), 'site'), site: 'a.example' })
   assert.equal(notes.filter((note) => note.includes(fault)).length, 1)
 })

@@ -23,7 +23,7 @@ const cases: readonly [
   string,
   readonly Member[],
   {
-    readonly ask: number[]
+    readonly terminate: number[]
     readonly stop: number[]
     readonly leave: number[]
   },
@@ -31,37 +31,37 @@ const cases: readonly [
   [
     'nobody catches the signal: all at once',
     members('2 1 bash', '3 2 sleep'),
-    { ask: [2, 3], stop: [], leave: [] },
+    { terminate: [2, 3], stop: [], leave: [] },
   ],
   [
     'a script waits for its program',
     members('2 1 bash', '3 2 model+'),
-    { ask: [3], stop: [2], leave: [] },
+    { terminate: [3], stop: [2], leave: [] },
   ],
   [
     'a trap for the end of a script, too',
     members('2 1 bash+', '3 2 model+'),
-    { ask: [3], stop: [2], leave: [] },
+    { terminate: [3], stop: [2], leave: [] },
   ],
   [
     'tee lives as long as what writes to it',
     members('2 1 sh', '3 2 python3.12+', '4 2 tee'),
-    { ask: [3], stop: [2], leave: [4] },
+    { terminate: [3], stop: [2], leave: [4] },
   ],
   [
     'a trap behind a command that knows no signal',
     members('2 1 sh+', '3 2 sleep'),
-    { ask: [2, 3], stop: [], leave: [] },
+    { terminate: [2, 3], stop: [], leave: [] },
   ],
   [
     'a launcher and its processes',
     members('2 1 sh', '3 2 mpiexec+', '4 3 rank+', '5 3 rank+'),
-    { ask: [3, 4, 5], stop: [2], leave: [] },
+    { terminate: [3, 4, 5], stop: [2], leave: [] },
   ],
   [
     'a program that waits for another',
     members('2 1 agent+', '3 2 sim', '4 1 other+'),
-    { ask: [2, 3, 4], stop: [], leave: [] },
+    { terminate: [2, 3, 4], stop: [], leave: [] },
   ],
 ]
 
