@@ -22,7 +22,7 @@ export const orders: Readonly<Record<string, string>> = {
   node:
     'start | service-manager → open-frontends → open-core → open-storage | open-network → ' +
     'self | open-driver | perform → console → api → notify | monitoring | users → ' +
-    'views | serving → home | host | site → config | ledger → loop → http | net | scheduler | staging | store → system',
+    'views | serving → home | host | site → config | ledger → loop → data | http | net | scheduler | staging | store → system',
   'node/scheduler':
     'measured-driver → slurm | grid-engine | pbs | lsf | htcondor → batch | embedded → ' +
     'processes → tranche-store | largest → driver',
@@ -74,6 +74,7 @@ const modules: readonly (readonly [module: string, mayImport: readonly string[]]
   ['@chainsafe/', ['node/net/', 'test/']],
   ['@multiformats/', ['node/net/', 'test/']],
   ['level', ['node/store/level.ts', 'test/']],
+  ['aws4', ['node/data/s3.ts', 'test/']],
   ['ignore', ['cli/compat/batch/ignore-file.ts']],
   ['smol-toml', ['node/config/']],
   ['valibot', ['node/']],

@@ -60,6 +60,15 @@ export interface TaskRun {
   readonly directory: string
 }
 
+/** An unpacked container image [IMAGE-2]. */
+export interface TaskImage {
+  readonly runtime: 'bubblewrap' | 'apptainer'
+  /** Absolute path of the root file system. */
+  readonly root: string
+  /** The image's own variables. */
+  readonly environment: Readonly<Record<string, string>>
+}
+
 export interface Submission {
   /** Tranche ID (16 hexadecimal digits), by which the submission is looked up. */
   readonly tag: string
@@ -79,6 +88,10 @@ export interface Submission {
    * submission directory. Requires `abilities.seenAt`.
    */
   readonly seenAt?: string
+  /** Directories that the task's links point into. A sandbox or image shows them read-only. */
+  readonly readOnly?: readonly string[]
+  /** The image in which the task runs. */
+  readonly image?: TaskImage
   /** Owner of the job, shown in the scheduler's job comment if set. */
   readonly owner?: { readonly user: string; readonly home: string }
   /**

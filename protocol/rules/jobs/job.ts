@@ -29,6 +29,7 @@ import {
 } from '../../base/shape.ts'
 import { formatBytes } from '../../base/units.ts'
 import { grantNamePattern } from '../ledger/statement.ts'
+import { jobDataShape } from './data/job-data.ts'
 import { chunkMismatch, chunkShape, licenseShape } from './needs.ts'
 import { projectPattern } from './users/account-map.ts'
 
@@ -130,6 +131,8 @@ export const jobDocumentShape = record({
   ),
   /** The absolute path at which a task sees its directory, which is the submission directory. */
   seen_at: optional(text({ bytesMax: limits.pathBytes, pattern: /^\/[^\u0000]*$/ })),
+  /** Remote inputs, data sets, per-task inputs, the image and the destination of the outputs. */
+  data: optional(jobDataShape),
 })
 
 export type JobDocument = Shaped<typeof jobDocumentShape>

@@ -1,0 +1,109 @@
+// Defines the interfaces of node/data/: the guarded HTTP client, tickets, the cache and images. They
+// are separate from the implementations, so that these do not import each other.
+
+import type { Readable } from 'node:stream'
+import { Failure } from '../system/failure.ts'
+
+/**
+ * - `forbidden_address`: the guard denied the origin or an address [DATA-7].
+ * - `gone`, `denied`, `changed`, `checksum`: a retry cannot fix the source [DATA-6].
+ * - `unavailable`: a timeout, an interrupted connection or a server error, after retries.
+ * - `cache_full`: the entry does not fit beside the entries that are in use.
+ * - `bad_image`: the image cannot be unpacked.
+ */
+export type DataErrorCode =
+  | 'forbidden_address'
+  | 'gone'
+  | 'denied'
+  | 'changed'
+  | 'checksum'
+  | 'unavailable'
+  | 'cache_full'
+  | 'bad_image'
+
+/** The message contains no secret and nothing from a response except its status. */
+export class DataError extends Failure<DataErrorCode> {
+  override readonly name = 'DataError'
+}
+
+/** The section `[data]` of the config, as far as it concerns connections. */
+export interface AddressPolicy {
+  /** `public`, or exact origins. */
+  readonly from: readonly string[]
+  /** Networks in CIDR notation that `public` excludes. */
+  readonly never: readonly string[]
+  /** The URL of an outgoing HTTP proxy. */
+  readonly proxy?: string | undefined
+}
+
+export interface HttpRequest {
+  readonly url: string
+  readonly method?: 'GET' | 'PUT' | 'POST' | 'DELETE' | 'MKCOL'
+  readonly headers?: Readonly<Record<string, string>>
+  /** Headers that are not sent after a redirect to another origin. */
+  readonly secretHeaders?: Readonly<Record<string, string>>
+  /** `open` is called again for each redirect. */
+  readonly body?: { readonly sizeBytes: number; open(): Readable }
+  readonly signal: AbortSignal
+}
+
+export interface HttpResponse {
+  readonly status: number
+  /** Names are in lower case. */
+  readonly headers: Readonly<Record<string, string | undefined>>
+  /** The caller must consume or destroy it. */
+  readonly body: Readable
+}
+
+export interface HttpClient {
+  /**
+   * Follows up to five redirects.
+   *
+   * @throws DataError `forbidden_address`, `unavailable`
+   */
+  request(request: HttpRequest): Promise<HttpResponse>
+  close(): void
+}
+
+/** The authorization for one request [DATA-9]. Hosts hold tickets only in memory. */
+export interface Ticket {
+  readonly url: string
+  readonly headers: Readonly<Record<string, string>>
+}
+
+/** Returns a valid ticket. `isRejected` requests a new one after a response 401 or 403. */
+export type TicketSource = (options: {
+  readonly isRejected: boolean
+  readonly signal: AbortSignal
+}) => Promise<Ticket>
+
+export interface CacheRequest {
+  /** The name of the entry: 64 hexadecimal digits [DATA-10]. */
+  readonly name: string
+  /** The space to reserve. For a directory this is a limit, and the actual size is recorded. */
+  readonly sizeBytes: number
+  /** The tranche that uses the entry. It is not evicted before `release`, even after a restart. */
+  readonly owner: string
+  /**
+   * Creates the file or directory at `path`, which may hold the state of an interrupted attempt.
+   * Concurrent requests for one name share one call, which is aborted when the last caller aborts.
+   */
+  fill(path: string, signal: AbortSignal, onBytes: (bytesDone: number) => void): Promise<void>
+  readonly onBytes?: (bytesDone: number) => void
+  readonly signal: AbortSignal
+}
+
+/** Files and unpacked images that the tasks of a host share [DATA-11] [DATA-12]. */
+export interface DataCache {
+  /**
+   * Returns the path of the entry, after filling it if necessary.
+   *
+   * @throws DataError `cache_full`, and the errors of `fill`
+   */
+  acquire(request: CacheRequest): Promise<{ readonly path: string; readonly isHit: boolean }>
+  release(owner: string): Promise<void>
+  /** Everything that was used after this time is still in the cache. */
+  keptSinceEpochMs(): number
+  usage(): { readonly bytes: number; readonly bytesMax: number }
+  close(): Promise<void>
+}

@@ -1,0 +1,36 @@
+// Defines the secrets that a user passes to the home beside a job [DATA-8]. They are never signed,
+// stored in a table, logged or sent to a host: the home derives tickets from them.
+
+import { list, optional, record, text, union, type Shaped } from '../../../base/shape.ts'
+import { secretName } from './data-list.ts'
+import { originName } from './job-data.ts'
+
+export const secretsMax = 256
+
+const value = text({ bytesMax: 16_384, pattern: /^[ -~]+$/ })
+/** A secret is used only for URLs of its origin. */
+const common = { name: secretName, origin: originName }
+
+export const secretShape = union('kind', {
+  /** A bearer token. */
+  token: record({ ...common, token: value }),
+  /** The query of a URL, without the leading `?`. */
+  query: record({ ...common, query: value }),
+  s3: record({
+    ...common,
+    access_key_id: value,
+    secret_access_key: value,
+    session_token: optional(value),
+    region: text({ bytesMax: 64 }),
+  }),
+  /** Access to a repository of a registry. Without credentials, the pull token is anonymous. */
+  registry: record({
+    ...common,
+    repository: text({ bytesMax: 256 }),
+    username: optional(value),
+    password: optional(value),
+  }),
+})
+export type Secret = Shaped<typeof secretShape>
+
+export const secretsShape = list(secretShape, { max: secretsMax })
