@@ -17,7 +17,7 @@ export interface CommandSyntax {
   readonly subcommands: readonly (readonly [word: string, command: string])[]
   /** Whether the arguments are job ids. */
   readonly takesJobs: boolean
-  /** Absent for the demo, which has its own help. */
+  /** Definition of the command. Absent for the demo, which has its own help. */
   readonly command?: Command
 }
 

@@ -58,7 +58,7 @@ export function perform(parts: PerformParts, effect: Effect): void {
   const { host, home, staging, scheduling, clearing } = parts
   switch (effect.kind) {
     case 'send':
-      // The core resends lost messages; the network counts them.
+      // The state machine resends lost messages; the network counts them.
       parts.network.send(effect.to, encodeMessage(effect.message))
       return
     case 'showHead': {

@@ -1,5 +1,5 @@
-// Starts the daemon in three phases (storage, core, frontends) and stops them in reverse order.
-// Running jobs continue while the daemon is down.
+// Starts the daemon in three phases (storage, state machine, frontends) and stops them in reverse
+// order. Running jobs continue while the daemon is down.
 //
 // Invariant: a failed start leaves nothing open, and its error message states the fix.
 

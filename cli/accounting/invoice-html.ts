@@ -90,7 +90,7 @@ function summaryHtml(invoice: Invoice): MarkupElement {
     if (sums.lines > 0) {
       rows.push(row(`Run by ${host} for ${home}: ${plural(sums.lines, 'item')}`, sums.amount))
     }
-    if (sums.granted > 0n) rows.push(row('of which paid by allocations', sums.granted))
+    if (sums.granted > 0n) rows.push(row('portion paid by allocations', sums.granted))
     if (sums.settled > 0n) rows.push(row(`Settled by ${home}`, sums.settled))
   }
   rows.push(balance('Closing balance', closingBalance, 'total'))

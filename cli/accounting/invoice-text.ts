@@ -143,7 +143,7 @@ function sumRows(
 ): (readonly [string, string])[] {
   const rows: (readonly [string, string])[] = []
   if (lines > 0) rows.push([`${ran}, ${plural(lines, 'item')}`, amountText(amount)])
-  if (granted > 0n) rows.push(['  of which paid by allocations', amountText(granted)])
+  if (granted > 0n) rows.push(['  portion paid by allocations', amountText(granted)])
   if (settled > 0n) rows.push([settledBy, amountText(settled)])
   return rows
 }

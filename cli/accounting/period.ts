@@ -4,7 +4,7 @@ import type { Period } from '../../protocol/accounting/invoice.ts'
 import { usageFailure } from '../base/failure.ts'
 
 export interface NamedPeriod extends Period {
-  /** `2026-03`, `2026-03-01..2026-03-14`, or `all`. */
+  /** Name of the period: `2026-03`, `2026-03-01..2026-03-14`, or `all`. */
   readonly name: string
 }
 

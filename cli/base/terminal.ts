@@ -23,7 +23,7 @@ export interface Keyboard {
 }
 
 export interface Terminal {
-  /** Absent in tests. */
+  /** Keyboard input. Absent in tests. */
   readonly keyboard?: Keyboard
   readonly out: Sink
   readonly err: Sink

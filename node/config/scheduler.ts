@@ -17,7 +17,7 @@ export interface EmbeddedConfig {
   readonly cores: number
   readonly memoryBytes: number
   readonly walltimeSecondsMax: number
-  /** `auto` uses bubblewrap if it works on this machine. */
+  /** Sandbox type. `auto` uses bubblewrap if it works on this machine. */
   readonly sandbox: 'auto' | 'bubblewrap' | 'none'
   /** Directories that tasks may read although the sandbox would otherwise hide them. */
   readonly sandboxShow: readonly string[]
@@ -30,7 +30,7 @@ export interface EmbeddedConfig {
 /** Runs jobs through Slurm's commands. */
 export interface SlurmConfig {
   readonly kind: 'slurm'
-  /** `SLURM_CONF`. If undefined, the commands use their default. */
+  /** Value of `SLURM_CONF`. If undefined, the commands use their default. */
   readonly confPath: string | undefined
   /** Directory of sbatch and the other commands. If undefined, PATH is searched. */
   readonly binDirectory: string | undefined

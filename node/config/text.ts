@@ -12,7 +12,7 @@ export interface InitialConfig {
   readonly site: string
   readonly listen: readonly string[]
   readonly scheduler: SchedulerKind
-  /** For the embedded executor. Defaults to this machine's resources. */
+  /** Resources of the embedded executor. They default to this machine's. */
   readonly cores?: number
   readonly memoryBytes?: number
   /** Additional keys with TOML values, such as `{ 'market.window': '"200ms"' }`. */

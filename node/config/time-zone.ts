@@ -4,7 +4,7 @@
 import type { OffsetChange, Zone } from '../../protocol/rules/jobs/hours.ts'
 
 export interface NamedZone extends Zone {
-  /** Absent for UTC and for a fixed offset. */
+  /** Time zone name. Absent for UTC and for a fixed offset. */
   readonly timeZone?: string
 }
 

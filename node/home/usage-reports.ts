@@ -78,7 +78,9 @@ interface Sent {
   readonly sinceMs: number
   /** No request is sent before this time. */
   pausedUntilMs: number
-  /** The encoded allocations at the time when the last change had been sent. */
+  /**
+   * Encoded allocations as of the last complete report. Nothing is sent while they are unchanged.
+   */
   complete: string
 }
 

@@ -49,7 +49,9 @@ export async function requireAccess(
 
 /** Returns a function that lists one message per unusable account, from a recent check. */
 export function openAccountCheck(
-  /** Undefined if tasks access their directories through a sandbox. */
+  /**
+   * Parent of the job directories. Undefined if tasks access their directories through a sandbox.
+   */
   jobsDirectory: string | undefined,
 ): (rules: AccountRules) => Promise<readonly string[]> {
   let last: { names: string; untilMs: number; faults: readonly string[] } | undefined

@@ -1,9 +1,9 @@
 // Runs the site's pricing program and exchanges one JSON line with it per request and per response.
 // The program keeps running between requests, and is restarted if it exits or hangs.
 //
-// Invariants: each request produces exactly one event, from a response or from a failure; the core
-// has its own deadline and ignores later events. The program inherits only the search path, the
-// language and the time zone from the daemon's environment.
+// Invariants: each request produces exactly one event, from a response or from a failure; the state
+// machine has its own deadline and ignores later events. The program inherits only the search path,
+// the language and the time zone from the daemon's environment.
 
 import { accessSync, constants, statSync } from 'node:fs'
 import { clip } from '../../protocol/base/clip.ts'
@@ -103,7 +103,10 @@ export function openBidder(
     restartTimer = clock.after(pauseMs, start)
   }
 
-  /** Kills a program that hangs. No call waits for this, because the core has its own deadline. */
+  /**
+   * Kills a program that hangs. No call waits for this, because the state machine has its own
+   * deadline.
+   */
   const watch = (one: Running): void => {
     one.watch?.stop()
     one.watch =

@@ -33,7 +33,9 @@ export interface GuestCoresOptions {
 interface Part {
   readonly tag: string
   tasks: readonly number[]
-  /** Absent until the scheduler has responded; '' if it rejected the part. */
+  /**
+   * The scheduler's job id. Absent until the scheduler has responded; '' if it rejected the part.
+   */
   localId?: string
 }
 

@@ -276,7 +276,7 @@ export async function cancelTranche(
   try {
     await parts.driver.cancel(id, tasks ? [...rangesValues(tasks)] : 'all', deadline)
   } catch (error) {
-    // The core repeats the request until the tasks are observed to have finished.
+    // The state machine repeats the request until the tasks are observed to have finished.
     if (!signal.aborted) {
       parts.logger.warn('cancellation failed', { tranche: id, error: messageOf(error) })
     }

@@ -32,7 +32,7 @@ export interface DirectoryPlan {
   /** Name of the local site. */
   readonly site: string
   readonly manifest: Manifest
-  /** Undefined for the daemon's account. */
+  /** Account that runs the job. Undefined for the daemon's account. */
   readonly account: LocalAccount | undefined
   readonly environment: TaskEnvironment
   /** Whether the task runs under a batch scheduler, whose commands it could call. */

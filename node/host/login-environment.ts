@@ -11,7 +11,7 @@ import { accountArguments } from '../scheduler/processes/switch-account.ts'
 import { isSiteVariable } from './task-environment.ts'
 
 export interface Login {
-  /** Undefined for the daemon's account. */
+  /** Account that runs the login shell. Undefined for the daemon's account. */
   readonly account?: LocalAccount | undefined
   /**
    * A sandboxed task cannot read the account's own profile. It gets only the software and storage

@@ -30,7 +30,7 @@ export interface MonitorOptions {
 
 export interface Monitor {
   readonly port: number
-  /** `api_requests`, `api_refused_<reason>` */
+  /** Returns the counters `api_requests`, `api_refused_<reason>` */
   counters(): Readonly<Record<string, number>>
   /** Idempotent. */
   stop(): Promise<void>

@@ -88,7 +88,9 @@ export type ApiServerOptions<Node> = ListenTarget & {
 export interface ApiServer {
   /** 0 for a Unix socket. */
   readonly port: number
-  /** `api_requests`, `api_streams_open`, `api_refused_<code>`, `api_aborted`, … */
+  /**
+   * Returns the counters `api_requests`, `api_streams_open`, `api_refused_<code>`, `api_aborted`, …
+   */
   counters(): Readonly<Record<string, number>>
   /** Aborts streams and gives other requests a grace period. Idempotent. */
   stop(): Promise<void>
@@ -442,7 +444,9 @@ async function onFailure(shared: Shared, failed: Failed): Promise<void> {
   await finishRefused(shared, request, response, { reason: 'internal', detail })
 }
 
-/** Handles requests that node:http rejects, for which it passes only the raw socket. */
+/**
+ * Handles requests that node:http rejects. No response object exists for them, only the raw socket.
+ */
 function onClientError(shared: Shared, error: NodeJS.ErrnoException, socket: Socket): void {
   if (error.code === 'ECONNRESET' || !socket.writable) {
     socket.destroy()

@@ -54,7 +54,10 @@ export interface LogServerOptions {
 
 export interface LogServer {
   readonly port: number
-  /** `log_http_requests`, `log_http_<status>`, `log_http_bytes`, `log_http_dropped` */
+  /**
+   * Returns the counters `log_http_requests`, `log_http_<status>`, `log_http_bytes`,
+   * `log_http_dropped`
+   */
   counters(): Readonly<Record<string, number>>
   /** Idempotent. */
   stop(): Promise<void>

@@ -33,14 +33,14 @@ export interface HealthFacts {
   readonly configError?: string | undefined
   /** Commands that would give users the access that they lack. */
   readonly accessFixes?: readonly string[]
-  /** Absent if the check is off. */
+  /** Backup status. Absent if the check is off. */
   readonly backup?: BackupFacts | undefined
   /** Time without a link to a member. */
   readonly unlinkedMs?: (site: SiteName) => number
 }
 
 export interface BackupFacts {
-  /** Undefined if no backup is recorded. */
+  /** Time of the last backup. Undefined if no backup is recorded. */
   readonly lastEpochMs: number | undefined
   readonly siteCreatedEpochMs: number
   readonly ageSecondsMax: number

@@ -21,7 +21,7 @@ export interface Tally {
   readonly rounds: Record<'placed' | 'part' | 'nothing', number>
   /** Time from the submission of a job to the start of its first task. */
   readonly startWait: Histogram
-  /** For local jobs and for guest jobs. */
+  /** Core-seconds used by local jobs and by guest jobs. */
   readonly coreSeconds: Record<'own' | 'other', number>
   /** Decided bids on calls from other sites. */
   readonly bids: Record<'won' | 'lost', number>

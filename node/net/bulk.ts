@@ -147,7 +147,7 @@ function watchReads(
 export interface ServeOptions {
   readonly bounds: NetBounds
   readonly counters: Counters
-  /** Absent if the reader does not support channels. */
+  /** Listener for incoming channels. Absent if the reader does not support channels. */
   readonly channels?: ChannelListener | undefined
   /** Opens the source. A piece may be overwritten once the next one is requested. */
   open(header: string, signal: AbortSignal): AsyncIterable<Uint8Array>

@@ -2,9 +2,9 @@
 // queue, and detects a dead peer.
 //
 // Invariants: a closed link stays closed, and `onEnd` is called once. Queued messages are then
-// lost, and the sender's core resends them. A peer is dead if it has neither sent nor read a byte
-// in `heartbeatsMissedMax` consecutive rounds. Rounds are counted instead of seconds, so that a
-// busy event loop has had the opportunity to read.
+// lost, and the sender's state machine resends them. A peer is dead if it has neither sent nor read
+// a byte in `heartbeatsMissedMax` consecutive rounds. Rounds are counted instead of seconds, so
+// that a busy event loop has had the opportunity to read.
 
 import type { Connection } from '@libp2p/interface'
 import { assert } from '../../protocol/base/assert.ts'

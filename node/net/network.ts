@@ -3,7 +3,7 @@
 // libp2p.
 //
 // Invariants: a non-member can use only the join protocol. Every queue, frame and wait is bounded.
-// Messages lost with a connection are not resent here; the core resends them.
+// Messages lost with a connection are not resent here; the state machine resends them.
 
 import type { Connection } from '@libp2p/interface'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'

@@ -341,7 +341,7 @@ export interface Driver {
     action: ControlAction,
     signal: AbortSignal,
   ): Promise<Outcome<undefined, ControlRefusal>>
-  /** Absent if the driver cannot start a process inside a running task. */
+  /** Starts a process inside a running task. Absent if the driver does not support this. */
   enter?(
     tag: string,
     taskIndex: number,

@@ -8,8 +8,9 @@ import type { NodeCapacity, QueueCapacity } from './driver.ts'
 type Size = readonly number[]
 
 /**
- * Returns the sizes that no other size dominates in every dimension. Beyond `limit` entries, the
- * smaller ones are merged into their per-dimension maximum, so that no feasible task is excluded.
+ * Returns the sizes that no other size equals or exceeds in every dimension. Beyond `limit`
+ * entries, the smaller ones are merged into their per-dimension maximum, so that no feasible task
+ * is excluded.
  */
 function paretoFront(sizes: readonly Size[], limit: number): Size[] {
   const front: Size[] = []

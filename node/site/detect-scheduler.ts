@@ -26,7 +26,7 @@ export interface FoundScheduler {
   readonly program: string
   /** The version as printed by the command. */
   readonly version: string
-  /** Undefined if the scheduler does not respond; `why` gives the reason. */
+  /** Detected capacity. Undefined if the scheduler does not respond; `why` gives the reason. */
   readonly capacity: Capacity | undefined
   readonly why: string
   /** Keys of [scheduler] other than `kind`, with their values in TOML syntax. */

@@ -16,7 +16,7 @@ import { streamNames } from '../../protocol/rules/jobs/results.ts'
 type Kind = 'file' | 'directory'
 
 export interface OutputFilter {
-  /** Returns whether `path` or anything below it can match. */
+  /** Returns whether `path` or anything below it can match an output pattern. */
   enters(path: string): boolean
   takes(path: string, kind: Kind): boolean
   /** Returns whether a file matches but has the name of a standard stream. */

@@ -44,7 +44,7 @@ export interface LoginParts extends Pick<ConsoleConfig, 'url' | 'staySeconds' | 
   readonly loop: Loop
   readonly watchers: Watchers
   readonly people: Users
-  /** For tests. */
+  /** Replaces the system clock in tests. */
   readonly clock?: Pick<typeof systemClock, 'now'>
 }
 

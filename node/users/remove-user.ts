@@ -1,5 +1,5 @@
 // Removes a user from the site: revokes the keys, and lists or cancels the open jobs. Also puts a
-// hold on the jobs of users who have left their project [NAME-8].
+// job hold on the jobs of users who have left their project [NAME-8].
 
 import { rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -103,7 +103,8 @@ export async function collectErasedFiles(
 }
 
 /**
- * Puts a hold on each job that has unplaced tasks and whose owner may no longer charge its project.
+ * Puts a job hold on each job that has unplaced tasks and whose owner may no longer charge its
+ * project.
  *
  * @param projectLeft returns that project, or undefined
  * @returns the ids of the jobs that were held

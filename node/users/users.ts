@@ -85,7 +85,8 @@ export interface Users {
   bind(user: string, key: string): Reply<{ readonly detail: string }>
   remove(user: string, options: { readonly cancels: boolean }): Reply<ForgetResponse>
   /**
-   * [NAME-8] Puts a hold on the jobs of users who have left their project, and returns their ids.
+   * [NAME-8] Puts a job hold on the jobs of users who have left their project, and returns their
+   * ids.
    */
   recheckMembers(): Promise<readonly string[]>
   /** Empties `people/` except for pending proofs. Returns the names that it cannot remove. */

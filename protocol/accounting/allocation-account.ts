@@ -1,6 +1,6 @@
 // Computes a host's account with an authority: the work charged to the authority's allocations, and
 // its payments [GRANT-6]. This account is separate from the pair's balance, because the authority's
-// log does not contain the holds.
+// log does not contain the credit holds.
 //
 // Invariant: each accepted amount is in exactly one of the two accounts.
 
@@ -9,7 +9,7 @@ import { allocationPaymentOf } from '../rules/ledger/allocation-payment.ts'
 import type { History, HistoryEvent } from './history.ts'
 
 export interface AllocationBalance {
-  /** The authority. */
+  /** The authority that granted the allocation. */
   readonly site: SiteName
   readonly accepted: bigint
   readonly paid: bigint

@@ -20,7 +20,7 @@ export interface StatementRef {
   readonly at: number
 }
 
-/** A usage statement. Its totals are cumulative for the hold. */
+/** A usage statement. Its totals are cumulative for the credit hold. */
 export interface Claim {
   readonly said: StatementRef
   readonly amount: Microcredits
@@ -40,7 +40,7 @@ export interface HoldHistory {
   readonly tasks: number
   /** The allocation that pays; '' if the home's credit at the host is used. */
   readonly grant: Sid | ''
-  /** When the host granted the hold; undefined until then. */
+  /** When the host granted the credit hold; undefined until then. */
   readonly heldEpochMs: number | undefined
   /** The last accepted claim and all later ones. */
   readonly claims: readonly Claim[]
@@ -113,7 +113,7 @@ export interface History {
   readonly log: SiteName
   /** Replays the next statement, and returns the resulting events. */
   take(next: LoggedStatement): readonly HistoryEvent[]
-  /** Returns the holds that may still change, oldest first. */
+  /** Returns the credit holds that may still change, oldest first. */
   openHolds(): readonly HoldHistory[]
   /** Returns each creditor and debtor pair with a nonzero amount, sorted by name. */
   sums(): readonly PairSums[]

@@ -50,7 +50,9 @@ interface Proposal {
 }
 
 interface Accounts {
-  /** Contracts under which holds may still be requested, oldest first, keyed by `home>host`. */
+  /**
+   * Contracts under which credit holds may still be requested, oldest first, keyed by `home>host`.
+   */
   readonly terms: Map<string, Map<Sid, StatementOf<'contract'> & ContractOffer>>
   readonly holds: Map<Sid, HoldHistory>
   readonly proposals: Map<Sid, Proposal>
@@ -315,7 +317,9 @@ function limitRequested(
   return move(accounts, { ...hold, asks: smaller(hold.asks, amount) }, at, hold.final)
 }
 
-/** Recomputes a hold's accepted amount, stores the hold, and returns the resulting events. */
+/**
+ * Recomputes a credit hold's accepted amount, stores the hold, and returns the resulting events.
+ */
 function move(
   accounts: Accounts,
   hold: HoldHistory,

@@ -27,7 +27,7 @@ export interface ReputationTerms {
 
 export interface CounterpartyWeights {
   readonly site: SiteName
-  /** Undefined for the observer itself, whose own experience is capped only per hold. */
+  /** Undefined for the observer itself, whose own experience is capped only per credit hold. */
   readonly credit: Microcredits | undefined
   /** Age-weighted totals, before the cap. */
   readonly weighed: Weights
@@ -63,7 +63,9 @@ export interface Reputation {
 }
 
 export interface Score {
-  /** Adds an outcome, ignoring those of other sites. Each hold must come from only one log. */
+  /**
+   * Adds an outcome, ignoring those of other sites. Each credit hold must come from only one log.
+   */
   add(outcome: HoldOutcome): void
   /** Adds a proof of misbehavior that the observer has verified and logged. */
   accuse(ref: StatementRef): void
@@ -117,7 +119,7 @@ export function openScore(terms: ReputationTerms): Score {
   }
 }
 
-/** Caps the total weight of one hold, which may have several outcomes. */
+/** Caps the total weight of one credit hold, which may have several outcomes. */
 function openHoldBound(): {
   bound(outcome: HoldOutcome, counts: 'kept' | 'failed'): bigint
 } {

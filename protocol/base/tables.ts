@@ -2,7 +2,7 @@
 // collected in a `Draft`, and are applied and persisted only if the entire step succeeds.
 //
 // Invariants: values are immutable (an update writes a new value under the same key). A cold table
-// is persisted but never cached in memory, so the core must not read it.
+// is persisted but never cached in memory, so the state machine must not read it.
 
 import { itself, keysUpTo, noteChange } from './earliest.ts'
 import { noteMember, subset } from './subset.ts'

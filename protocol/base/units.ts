@@ -72,7 +72,8 @@ export function mulDivDown(value: bigint, numerator: bigint, denominator: bigint
 }
 
 /**
- * Returns value × numerator ÷ denominator, rounded up so that caps and estimates are sufficient.
+ * Returns value × numerator ÷ denominator, rounded up so that a cap or estimate is never below the
+ * exact amount.
  */
 export function mulDivUp(value: bigint, numerator: bigint, denominator: bigint): bigint {
   assert(

@@ -260,7 +260,8 @@ function ignoreForeignDirectives(
     const why =
       own === undefined
         ? 'no dialect was selected'
-        : `the script is parsed for #${own} directives; use --dialect to select others`
+        : `the script is parsed for #${own} directives; use --dialect to select another ` +
+          "scheduler's"
     reading.ignored.push({ line, option: `#${family}`, why })
   }
 }

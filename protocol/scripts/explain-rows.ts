@@ -13,7 +13,7 @@ export interface ExplainRow {
   /** Identifies the row in `explain --json` and in the web console, so it must not change. */
   readonly what: string
   readonly value: string
-  /** `line` means a line of the script. */
+  /** Source of the setting. `line` means a line of the script. */
   readonly from: 'line' | 'command line' | 'site' | 'default'
   /** The line number, starting at 1; 0 if the value does not come from the script. */
   readonly line: number

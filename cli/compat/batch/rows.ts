@@ -46,7 +46,7 @@ export interface Line {
   readonly row: BatchRow
   readonly record: JobRecord | undefined
   readonly id: string
-  /** Undefined for a non-array job and for a group of pending tasks. */
+  /** Array task number. Undefined for a non-array job and for a group of pending tasks. */
   readonly task: number | undefined
   /** The pending tasks of an array, as ranges. */
   readonly waiting: string

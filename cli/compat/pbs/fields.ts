@@ -9,7 +9,7 @@ export type PbsFlavor = 'pbs' | 'torque'
 
 /** A job or a subjob, or an array with all its subjobs. */
 export interface PbsJob {
-  /** `12`, `12[]` or `12[3]`, without the server. */
+  /** Job id without the server name: `12`, `12[]` or `12[3]`. */
   readonly number: string
   readonly lines: readonly Line[]
   /** The line that determines the state of the entire job; see `order`. */

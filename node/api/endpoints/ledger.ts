@@ -356,7 +356,7 @@ export const ledgerEndpoints = [
       const stored = sorted(tables, 'evidence').find(([, { doc }]) => doc === id)?.[1]
       return stored
         ? ok({ id, document: stored.document })
-        : refused('not_found', `evidence ${id} not found; see gridnode evidence`)
+        : refused('not_found', `evidence ${id} not found; run 'gridnode evidence'`)
     },
   ),
 

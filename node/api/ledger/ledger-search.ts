@@ -23,7 +23,7 @@ interface Log {
 interface SearchQuery {
   readonly kind?: StatementKind | undefined
   readonly site?: SiteName | undefined
-  /** Prefix of a hold's sid. Matches the hold and the entries that refer to it. */
+  /** Prefix of a credit hold's sid. Matches the hold and the entries that refer to it. */
   readonly hold?: string | undefined
   /** Exclusive upper limit of the index. By default the search starts at the newest entry. */
   readonly until?: number | undefined
@@ -130,8 +130,8 @@ async function entryOf(
 }
 
 /**
- * Returns the hold, the acceptance of its contract, and all entries that refer to the hold up to
- * the final one.
+ * Returns the credit hold, the acceptance of its contract, and all entries that refer to the hold
+ * up to the final one.
  */
 async function following(
   log: Log,

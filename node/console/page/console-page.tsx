@@ -278,7 +278,7 @@ function pageOf(name: string, place: PageRoute, who: SessionResponse): Shown {
   )
 }
 
-/** Focuses the content without changing the URL fragment, which holds the route. */
+/** Focuses the content without changing the URL fragment, which contains the route. */
 function toMain(event: Event): void {
   event.preventDefault()
   document.getElementById('main')?.focus()

@@ -18,7 +18,7 @@ export interface OwnJob {
   readonly document: JobDocument
   readonly job: string
   readonly task: number
-  /** Absent if the home does not accept checkpoints. */
+  /** Number of restarts. Absent if the home does not accept checkpoints. */
   readonly restarts?: number | undefined
 }
 

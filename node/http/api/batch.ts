@@ -57,7 +57,7 @@ export interface ResultTree {
     readonly executable: boolean
     /** Identifies the content: SHA-256 of the comma-separated text of its chunk hashes. */
     readonly digest: string
-    /** Absent if the host did not send it. */
+    /** Modification time. Absent if the host did not send it. */
     readonly modifiedEpochUs?: number
   }[]
   /** Empty directories only. */

@@ -38,7 +38,7 @@ export interface CallRow {
   readonly taskPrice?: string
   /** Why the response of the pricing program was not used. */
   readonly trouble?: string
-  /** `expired`: the home never reported its decision. */
+  /** Outcome of the bid. `expired`: the home never reported its decision. */
   readonly outcome: 'refused' | 'open' | 'won' | 'lost' | 'expired'
   /** Number of tasks received under the contract. */
   readonly wonTasks?: number

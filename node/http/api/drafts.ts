@@ -40,9 +40,9 @@ export interface DraftResponse {
   readonly inputs: readonly { readonly path: string; readonly name?: string }[]
   /** Values that the script prompts the submitter for. */
   readonly asks?: readonly PromptLine[]
-  /** Absent if the draft cannot be submitted as it is. */
+  /** The resulting job. Absent if the draft cannot be submitted as it is. */
   readonly job?: DraftJob
-  /** Absent whenever `job` is. */
+  /** Prices for the job. Absent whenever `job` is. */
   readonly prices?: DraftPrices
 }
 

@@ -5,7 +5,7 @@ export interface GuestRow {
   /** The site where the job was submitted. */
   readonly home: string
   readonly owner: string
-  /** Absent if the job specifies none. */
+  /** The job's project. Absent if the job specifies none. */
   readonly project?: string
   readonly job: string
   readonly name: string

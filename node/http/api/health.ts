@@ -46,7 +46,7 @@ export interface Finding {
   readonly text: string
   /** A command that fixes the problem or shows details, or else an instruction in prose. */
   readonly todo: string
-  /** Absent if unknown. */
+  /** Start time of the condition. Absent if unknown. */
   readonly sinceEpochMs?: number
 }
 

@@ -33,7 +33,7 @@ export interface NodeInfo {
   readonly scheduler: string
   readonly peersUp: number
   readonly peersKnown: number
-  /** `staging.spool_max`; absent in older versions. */
+  /** Value of `staging.spool_max`; absent in older versions. */
   readonly spoolBytesMax?: number
   /** The size of one compute node. Absent while the scheduler is unreachable. */
   readonly node?: { readonly cores: number; readonly memoryMib: number }
@@ -205,7 +205,7 @@ export interface JobDetail extends JobSummary {
   /** The causes of the failed tasks among the rows. Only for callers that may read the logs. */
   readonly failures?: readonly FailureGroup[]
   readonly contracts: readonly ContractRow[]
-  /** Absent until usage has been measured. */
+  /** Resource usage. Absent until usage has been measured. */
   readonly used?: UsedRow
   /** Estimated completion time and final cost at the current rate. Absent if unknown. */
   readonly endsAboutEpochMs?: number
@@ -241,7 +241,7 @@ export interface FailureGroup {
 }
 
 export interface LogTail {
-  /** `stdout` if stderr is empty. */
+  /** Source of the lines: `stdout` if stderr is empty. */
   readonly stream: 'stdout' | 'stderr'
   readonly lines: readonly string[]
 }
@@ -266,7 +266,7 @@ export interface AskedRow {
   readonly sites: readonly {
     readonly site: string
     readonly tasks: string
-    /** `sent`: no response yet. `void`: the tasks had already finished. */
+    /** State of the command. `sent`: no response yet. `void`: the tasks had already finished. */
     readonly state: 'sent' | 'done' | 'refused' | 'void'
     readonly words: string
   }[]
@@ -332,7 +332,7 @@ export interface ResultFile {
   readonly path: string
   readonly sizeBytes: number
   readonly executable: boolean
-  /** Absent if the host did not send it. */
+  /** Modification time. Absent if the host did not send it. */
   readonly modifiedEpochUs?: number
   /** The entry is an empty directory. */
   readonly directory?: boolean
@@ -348,10 +348,10 @@ export interface OfferRow {
   readonly coresFree: number
   readonly memoryMibTotal: number
   readonly memoryMibFree: number
-  /** Absent at a site without GPUs. */
+  /** Number of GPUs. Absent at a site without GPUs. */
   readonly gpusTotal?: number
   readonly gpusFree?: number
-  /** Absent at a site without licenses. */
+  /** Software licenses. Absent at a site without licenses. */
   readonly licences?: readonly { readonly name: string; readonly count: number }[]
   readonly tasksQueued: number
   readonly tasksRunning: number
@@ -455,7 +455,7 @@ export interface FederationResponse {
   readonly founder: string
   /** Number of entries in the local ledger. */
   readonly entries: number
-  /** Absent until a policy is set. */
+  /** The federation's policy. Absent until a policy is set. */
   readonly policy?: {
     readonly version: number
     readonly witnesses: readonly string[]

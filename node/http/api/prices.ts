@@ -5,7 +5,7 @@ import type { OffsetChange } from '../../../protocol/rules/jobs/hours.ts'
 
 export interface PriceRowResponse extends PriceTerms {
   readonly name: string
-  /** For example `mon-fri 18:00-08:00`. Empty means always. */
+  /** Hours in which the prices apply, such as `mon-fri 18:00-08:00`. Empty means always. */
   readonly hours: readonly string[]
   readonly task: string
   readonly coreHour: string
@@ -21,7 +21,7 @@ export interface PricesResponse {
   readonly epochMs: number
   /** Current offset east of UTC. Absent for an older site, which has no price list. */
   readonly offsetMinutes?: number
-  /** For example `Europe/Berlin`. Absent if the offset is fixed. */
+  /** Time zone, such as `Europe/Berlin`. Absent if the offset is fixed. */
   readonly timeZone?: string
   /** Upcoming changes of the offset. */
   readonly offsetChanges?: readonly OffsetChange[]

@@ -2,7 +2,7 @@
 
 export interface BlockRow {
   readonly site: string
-  /** Absent if the entire site is blocked. */
+  /** The blocked user. Absent if the entire site is blocked. */
   readonly user?: string
   readonly reason: string
   readonly sinceEpochMs: number

@@ -26,7 +26,7 @@ export interface ReportSumsResponse {
 }
 
 export interface ReportRowResponse extends ReportSumsResponse {
-  /** The values of the grouping columns. */
+  /** Values that identify this row's group, one for each column in `by`. */
   readonly of: readonly string[]
   /**
    * In a report by job: from the start of its first task to the end of its last. Absent if unknown.
@@ -42,7 +42,7 @@ export interface ReportRowResponse extends ReportSumsResponse {
 export interface ReportResponse {
   readonly site: string
   readonly scope: string
-  /** The columns of `of`. */
+  /** Names of the grouping columns, in the order of each row's `of`. */
   readonly by: readonly string[]
   readonly rows: readonly ReportRowResponse[]
   readonly total: ReportSumsResponse

@@ -13,7 +13,7 @@ export interface AskBody {
 }
 
 export interface AskArgs {
-  /** For `logs`. */
+  /** For `logs`: the task and stream to read. */
   readonly task?: number
   readonly stream?: 'stdout' | 'stderr'
   /** For `logs` and file downloads: the first byte to return. */
@@ -22,7 +22,7 @@ export interface AskArgs {
   readonly path?: string
   /** For `fetch`: include empty directories in the list. */
   readonly directories?: 1
-  /** For `list`. */
+  /** For `list`: the job state to select. */
   readonly state?: 'open' | 'ended' | 'all'
   readonly limit?: number
 }

@@ -55,7 +55,7 @@ export interface NonceResponse {
 
 /** An allowance that pays for jobs. `gets` is the amount per period. Amounts are microcredits. */
 export interface AllowanceRow {
-  /** Absent for the user's personal allowance. */
+  /** Project name. Absent for the user's personal allowance. */
   readonly project?: string
   /** The project's authority. The amounts are then those of its slices for this site. */
   readonly of?: string
@@ -65,7 +65,7 @@ export interface AllowanceRow {
   readonly held: string
   /** At a project's authority: the slices granted to other homes, which `spent` excludes. */
   readonly granted?: string
-  /** Absent if exceeding the allowance only causes a warning. */
+  /** Remaining amount. Absent if exceeding the allowance only causes a warning. */
   readonly left?: string
   readonly untilEpochMs: number
   readonly beyond: 'stop' | 'slow' | 'warn'
@@ -75,7 +75,7 @@ export interface AllowanceRow {
 
 export interface ProjectRow {
   readonly project: string
-  /** Absent if the project has no limit. */
+  /** The project's allowance. Absent if the project has no limit. */
   readonly allowance?: AllowanceRow
   /** Spending by user. '' and '*' stand for users who are no longer known. */
   readonly people: readonly { readonly user: string; readonly spent: string }[]

@@ -267,7 +267,7 @@ export interface SchedulerDialect {
     shell: BatchShell,
     task: {
       readonly jobId: string
-      /** Undefined for a non-array job. */
+      /** Position in the array. Undefined for a non-array job. */
       readonly position: number | undefined
       readonly directory: string
     },

@@ -17,7 +17,7 @@ export interface Scheduler {
 }
 
 export interface Note {
-  /** Undefined until the outcome of the submission is known. */
+  /** The scheduler's job id. Undefined until the outcome of the submission is known. */
   readonly jobId: string | undefined
   /** Positions that the driver has cancelled. */
   readonly cancelled: readonly number[]

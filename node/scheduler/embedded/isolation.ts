@@ -25,7 +25,7 @@ export interface TaskLimits {
 
 export interface IsolationConfig {
   readonly stateDirectory: string
-  /** `auto` uses bubblewrap if it works. Default: no sandbox. */
+  /** Sandbox settings. `auto` uses bubblewrap if it works. Default: no sandbox. */
   readonly sandbox?: { readonly kind: 'auto' | 'bubblewrap' } & SandboxOptions
   /** Default: no limits. */
   readonly limits?: TaskLimits

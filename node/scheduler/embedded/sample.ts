@@ -29,7 +29,7 @@ export interface Sampled {
   readonly exceeded: boolean
 }
 
-/** Calls `halt` for each task that exceeds its memory limit. */
+/** Calls `halt` to terminate each task that exceeds its memory limit. */
 export function sampleRunning(
   { taskQueue: { running }, groups }: Launcher,
   limits: { readonly outputBytesMax: number; readonly processesMax: number | undefined },

@@ -244,7 +244,7 @@ function submitArguments(
       ? ['-pe', parallelEnvironment, String(cores), '-R', 'y']
       : []),
     ...(queue === undefined ? [] : ['-q', queue]),
-    // `qstat -j` shows it as the job's context.
+    // `qstat -j` shows the owner as the job's context.
     ...(submission.owner ? ['-ac', `owner=${ownerText(submission.owner)}`] : []),
     ...(submission.guest ? ['-p', '-100'] : []),
     ...(tasks.length > 1 ? ['-t', `1-${tasks.length}`] : []),

@@ -90,7 +90,7 @@ export function resourceAt(attributes: Attributes, list: string, name: string): 
 
 export interface PbsId {
   readonly number: string
-  /** Undefined for a non-array job and for the array itself. */
+  /** Array index. Undefined for a non-array job and for the array itself. */
   readonly index: number | undefined
   readonly array: boolean
 }

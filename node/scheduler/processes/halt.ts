@@ -1,10 +1,11 @@
-// Terminates tasks of the embedded executor when their walltime expires, when they are cancelled,
-// or when they exceed their memory limit. Sends SIGTERM (termination.ts), and SIGKILL after the
-// grace period. Runs in the starter (starter-process.ts), which keeps running without the daemon.
+// Terminates ("halts") tasks of the embedded executor when their walltime expires, when they are
+// cancelled, or when they exceed their memory limit. Sends SIGTERM (termination.ts), and SIGKILL
+// after the grace period. Runs in the starter (starter-process.ts), which keeps running without the
+// daemon.
 //
 // Invariants: the reason is written to `<base>.halt` before the first signal is sent, and the
 // supervisor copies it to the end record. The supervisor is never terminated, because it must
-// record the task's outcome. Halting a task is idempotent.
+// record the task's outcome. Terminating a task is idempotent.
 
 import { existsSync, renameSync, writeFileSync } from 'node:fs'
 import { clock, type Timer } from '../../system/clock.ts'
@@ -29,7 +30,9 @@ const timerMsMax = 2 ** 31 - 1
 const pollMsMin = 20
 const pollMsMax = 1_000
 
-/** SIGKILL deadline of each task that is being halted, keyed by the base path of its records. */
+/**
+ * SIGKILL deadline of each task that is being terminated, keyed by the base path of its records.
+ */
 const halting = new Map<string, { killMs: number }>()
 
 /**
@@ -52,7 +55,9 @@ export function enforceWalltime(limits: Limits, isClaimed = false): Timer {
   return { stop: () => timer?.stop() }
 }
 
-/** Resumes enforcement for a task of a previous starter, which may already have been halting it. */
+/**
+ * Resumes enforcement for a task of a previous starter, which may already have been terminating it.
+ */
 export function resume(limits: Limits): void {
   if (existsSync(`${limits.base}.halt`)) void halt(limits, 'cancelled')
   else enforceWalltime(limits, true)
@@ -60,7 +65,7 @@ export function resume(limits: Limits): void {
 
 /**
  * Terminates a task and resolves when it has finished. Resolves immediately if an earlier call is
- * already halting it.
+ * already terminating it.
  */
 export async function halt(
   { base, graceMs }: Pick<Limits, 'base' | 'graceMs'>,
@@ -99,9 +104,9 @@ export async function halt(
 }
 
 /**
- * Writes the halt reason atomically; the first reason wins. The daemon calls this before it
- * requests the halt, so that a later process finds the reason and terminates the task. Returns
- * false if the disk is full, in which case the task is still terminated.
+ * Atomically records why a task is terminated; an existing reason is not overwritten. The daemon
+ * calls this before it requests termination, so that a restarted process finds the reason and
+ * terminates the task. Returns false if the disk is full; the task is still terminated.
  */
 export function recordHaltReason(base: string, reason: HaltReason): boolean {
   try {

@@ -47,7 +47,7 @@ interface NodeRow {
   readonly partition: string
   readonly isDefault: boolean
   readonly state: string
-  /** `up` if the partition accepts and starts jobs. */
+  /** Partition state: `up` if the partition accepts and starts jobs. */
   readonly available: string
   readonly usable: boolean
   readonly cores: number

@@ -20,7 +20,7 @@ const rateSampleSize = 60
 
 export interface Run {
   readonly startedMs: number
-  /** Undefined while the task is running. */
+  /** End time. Undefined while the task is running. */
   readonly endedMs?: number | undefined
 }
 

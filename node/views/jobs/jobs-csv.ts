@@ -71,7 +71,7 @@ const credits = (amount: string): Cell => ({
   decimal: formatCredits(BigInt(amount)).replace(' cr', ''),
 })
 
-/** `2026-11-20 14:05:09`, UTC. */
+/** Formats a time as `2026-11-20 14:05:09`, UTC. */
 function dateText(epochMs: number): string {
   return new Date(epochMs).toISOString().slice(0, 19).replace('T', ' ')
 }

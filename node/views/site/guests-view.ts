@@ -88,7 +88,7 @@ export function guestNamed(tables: Tables, own: SiteName, id: string): Outcome<G
   }
   const [first] = found
   if (!first) {
-    const detail = `guest job ${id} not found; see gridnode guests`
+    const detail = `guest job ${id} not found; run 'gridnode guests'`
     return refuse({ reason: 'not_found', detail })
   }
   return ok({ ...first, tranches: found.flatMap(({ tranches }) => tranches) })

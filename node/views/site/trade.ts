@@ -14,7 +14,7 @@ import type { Store } from '../../store/level.ts'
 
 const dayMs = 86_400_000
 const daysShown = 30
-/** A hold that is paid in parts also needs the earlier total, so the scan starts earlier. */
+/** A credit hold that is paid in parts also needs the earlier total, so the scan starts earlier. */
 const daysRead = 2 * daysShown
 const entriesMax = 200_000
 const pageEntries = 256

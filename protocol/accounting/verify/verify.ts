@@ -43,11 +43,11 @@ export interface ReportedFinding extends Finding {
 }
 
 export interface OpenHold extends HoldRecord {
-  /** The site in whose log the hold is open. */
+  /** The site in whose log the credit hold is open. */
   readonly seenBy: SiteName
-  /** The time from the hold's request to the latest timestamp in any ledger. */
+  /** The time from the credit hold's request to the latest timestamp in any ledger. */
   readonly ageSeconds: number
-  /** Whether that timestamp is after the hold's `validUntilEpochMs`. */
+  /** Whether that timestamp is after the credit hold's `validUntilEpochMs`. */
   readonly pastDue: boolean
 }
 
@@ -264,7 +264,9 @@ function reportLog({ files, head, summary, findings, findingsMore }: LogResult):
   }
 }
 
-/** Returns each open hold once, oldest first, preferring the host's log if it was provided. */
+/**
+ * Returns each open credit hold once, oldest first, preferring the host's log if it was provided.
+ */
 function openHolds(logs: readonly LogSummary[], asOfEpochMs: number): OpenHold[] {
   const open = new Map<Sid, OpenHold>()
   for (const log of logs) {

@@ -406,12 +406,12 @@ function charactersOf({ genesis, policy, addresses, renewals }: MemberEntry): nu
 
 export function onCreditRequested(turn: Turn, event: EventOf<'creditRequested'>): void {
   if (!isMember(turn.view, event.site) || event.site === turn.self.site) {
-    const detail = `${event.site} is not another member; see gridnode peers`
+    const detail = `${event.site} is not another member; run 'gridnode peers'`
     answer(turn, event.request, { kind: 'refused', code: 'not_member', detail })
     return
   }
   if (isRetired(turn.view, event.site)) {
-    const detail = `${event.site} is retired; see gridnode federation retire --undo`
+    const detail = `${event.site} is retired; run 'gridnode federation retire --undo'`
     return answer(turn, event.request, { kind: 'refused', code: 'not_member', detail })
   }
   if (hasUnissuedEvidence(turn, event.site) && whyNoPublicStatements(turn)) {

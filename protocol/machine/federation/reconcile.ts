@@ -21,7 +21,8 @@ import { count, isUp, setTimer, type Turn } from '../model/turn.ts'
 
 const atLeastMs = 3_600_000
 /**
- * With more finished holds than this, the pair reconciles without waiting for an hour or for idle.
+ * With more finished credit holds than this, the pair reconciles without waiting for an hour or for
+ * idle.
  */
 const endedMax = 1_000
 

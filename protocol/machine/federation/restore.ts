@@ -204,7 +204,9 @@ function failTasks(
   return { before, now }
 }
 
-/** Holds awaiting a proof are included in their contract's tranche count, so subtract them. */
+/**
+ * Credit holds awaiting a proof are included in their contract's tranche count, so subtract them.
+ */
 function endChecks(view: View<CoreTables>): void {
   for (const [, { contract: id }] of view.entries('holdChecks')) {
     const contract = view.get('hostContracts', id)
@@ -213,7 +215,10 @@ function endChecks(view: View<CoreTables>): void {
   }
 }
 
-/** Marks hosted work to be stopped and deleted at the next startup. Its holds are settled later. */
+/**
+ * Marks hosted work to be stopped and deleted at the next startup. Its credit holds are settled
+ * later.
+ */
 function endHosting(view: View<CoreTables>): number {
   let count = 0
   for (const [id, tranche] of Array.from(view.entries('hostTranches'))) {

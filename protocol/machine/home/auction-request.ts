@@ -21,7 +21,7 @@ export interface AuctionRequest {
   readonly taken: readonly SiteName[]
   /** Sites that the owner has moved the job away from. */
   readonly avoid: readonly SiteName[]
-  /** Absent if the job has not been submitted. */
+  /** The job being auctioned. Absent if the job has not been submitted. */
   readonly job?: Job
 }
 

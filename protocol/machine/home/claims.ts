@@ -188,7 +188,9 @@ function endOf(turn: Turn, tranche: HomeTranche): HomeTranche['ended'] {
   return { how, paid: hold.accepted }
 }
 
-/** Copies hold outcomes before the ledger evicts them, for tranches that still await results. */
+/**
+ * Copies credit hold outcomes before the ledger evicts them, for tranches that still await results.
+ */
 export function saveOutcomes(turn: Turn, host: SiteName): void {
   for (const [id, tranche] of Array.from(turn.view.entries('homeTranches'))) {
     if (tranche.host !== host || tranche.state.kind === 'settled' || tranche.hold === '') continue
@@ -198,7 +200,10 @@ export function saveOutcomes(turn: Turn, host: SiteName): void {
   acceptDueOf(turn, host)
 }
 
-/** Checks all open tranches at a host, because a dispute statement may have ended their holds. */
+/**
+ * Checks all open tranches at a host, because a dispute statement may have ended their credit
+ * holds.
+ */
 export function acceptDueOf(turn: Turn, host: SiteName): void {
   for (const [id, tranche] of Array.from(turn.view.entries('homeTranches'))) {
     const isOpen = tranche.host === host && tranche.state.kind !== 'settled'

@@ -15,7 +15,7 @@ import { changeJob } from './records.ts'
 
 const proveAgainMs = 3_000
 
-/** [GRANT-1] Records that the host needs a proof for a newly logged hold. */
+/** [GRANT-1] Records that the host needs a proof for a newly logged credit hold. */
 export function oweProof(turn: Turn, hold: { readonly sid: Sid; readonly host: SiteName }): void {
   const index = turn.view.get('ledgerHolds', hold.sid)?.index
   if (index === undefined) return
@@ -25,7 +25,7 @@ export function oweProof(turn: Turn, hold: { readonly sid: Sid; readonly host: S
 
 /**
  * Retries until the host responds or the award ends. Work that was placed elsewhere needs no proof,
- * and a host that has left never responds. A host that returns declines the unproven hold.
+ * and a host that has left never responds. A host that returns declines the unproven credit hold.
  */
 export function onProofDue(turn: Turn, hold: Sid): void {
   const { view } = turn
@@ -128,7 +128,7 @@ function newest(cosigned: readonly Cosigned[] | undefined): Cosigned | undefined
   return cosigned?.toSorted((a, b) => b.size - a.size)[0]
 }
 
-/** Resumes unproven holds after startup. */
+/** Resumes unproven credit holds after startup. */
 export function resumeProofs(turn: Turn): void {
   for (const [hold] of Array.from(turn.view.entries('proofsOwed'))) onProofDue(turn, hold as Sid)
 }

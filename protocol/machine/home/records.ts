@@ -31,7 +31,7 @@ import { withinAllowance } from './users/allowances.ts'
 import { noteJobChange } from './users/notices.ts'
 import { countJob, queueCapacity } from './users/queues.ts'
 
-/** Returns this site's remaining credit at a host, less the holds that await a response. */
+/** Returns this site's remaining credit at a host, less the credit holds that await a response. */
 export function creditLeft(turn: Turn, host: SiteName): Microcredits {
   const { view, self } = turn
   const pending = account(view, host, self.site).asked

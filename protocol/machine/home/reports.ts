@@ -45,7 +45,8 @@ const declineReasons: ReadonlySet<string> = new Set([
 ])
 
 /**
- * Starts the lease once the host accepts the hold. The acknowledgment lets the host start tasks.
+ * Starts the lease once the host accepts the credit hold. The acknowledgment lets the host start
+ * tasks.
  */
 export function onHeld(turn: Turn, from: SiteName, hold: Sid): void {
   const tranche = turn.view.get('homeTranches', trancheIdOf(hold))

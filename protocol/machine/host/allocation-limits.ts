@@ -49,7 +49,9 @@ function limitOf(turn: Turn, authority: SiteName): bigint | undefined {
   return allocations?.get(authority) ?? allocations?.get('*') ?? desiredLimit(turn, authority).limit
 }
 
-/** Holds that are only requested do not count, because each is checked when it is answered. */
+/**
+ * Credit holds that are only requested do not count, because each is checked when it is answered.
+ */
 function heldFor({ view, self }: Turn, authority: SiteName): bigint {
   let held = 0n
   for (const [, hold] of view.entries('ledgerHolds')) {

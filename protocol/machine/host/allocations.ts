@@ -35,7 +35,8 @@ import { answerHold, closeIfOver, decline } from './contracts.ts'
 const proofMsMax = 60_000
 
 /**
- * Responds to a hold immediately, unless it is paid from an allocation and must await its proof.
+ * Responds to a credit hold immediately, unless it is paid from an allocation and must await its
+ * proof.
  */
 export function onHold(turn: Turn, logged: Logged<PairStatement>, hold: StatementOf<'hold'>): void {
   const contract = contractIdOf(hold.contract)
@@ -52,7 +53,9 @@ export function onHold(turn: Turn, logged: Logged<PairStatement>, hold: Statemen
   setTimer(turn, `check/${sid}`, turn.now + proofMsMax)
 }
 
-/** [GRANT-2] Step one: verifies that the hold is in a head cosigned by a quorum of witnesses. */
+/**
+ * [GRANT-2] Step one: verifies that the credit hold is in a head cosigned by a quorum of witnesses.
+ */
 export function onHoldProof(turn: Turn, from: SiteName, message: MessageOf<'hold_proof'>): void {
   const { view } = turn
   const check = view.get('holdChecks', message.hold)
@@ -133,7 +136,7 @@ function answerChecked(
   answerHold(turn, { sid: event.hold, note, statement, index }, statement)
 }
 
-/** Counts holds that await a proof as tranches, so that their contract is retained. */
+/** Counts credit holds that await a proof as tranches, so that their contract is retained. */
 function countAwaited(turn: Turn, id: ContractId, more: number): void {
   const contract = turn.view.get('hostContracts', id)
   if (!contract) return
@@ -145,7 +148,10 @@ function checked(turn: Turn, hold: Sid, contract: ContractId): void {
   countAwaited(turn, contract, -1)
 }
 
-/** Declines a hold whose proof or replay has timed out, so that the home can try another site. */
+/**
+ * Declines a credit hold whose proof or replay has timed out, so that the home can try another
+ * site.
+ */
 export function onCheckDue(turn: Turn, hold: Sid): void {
   const check = turn.view.get('holdChecks', hold)
   if (!check) return

@@ -169,7 +169,8 @@ export function onAccept(turn: Turn, from: SiteName, hold: Sid, final: 0 | 1): v
 
 /**
  * Finishes a tranche whose credit hold has ended. Unless a final `accept` ended it (an earlier one
- * may have crossed the claim), the results are retained until the home fetches or dismisses them.
+ * may have been issued before the home received the claim), the results are retained until the home
+ * fetches or dismisses them.
  */
 export function finishIfAccepted(turn: Turn, id: TrancheId, isConfirmed = false): void {
   const tranche = turn.view.get('hostTranches', id)
@@ -241,8 +242,8 @@ export function onRetentionEnded(turn: Turn, id: TrancheId): void {
 }
 
 /**
- * Ends a tranche whose home is unreachable, and leaves its hold in a state that both sites can
- * close.
+ * Ends a tranche whose home is unreachable, and leaves its credit hold in a state that both sites
+ * can close.
  */
 export function abandon(
   turn: Turn,

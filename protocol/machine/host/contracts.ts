@@ -29,7 +29,7 @@ const unstartedSecondsMax = 600
 
 const everyContract = (): boolean => true
 
-/** Agrees if the terms match an open bid. Otherwise, the holds that follow are declined. */
+/** Agrees if the terms match an open bid. Otherwise, the credit holds that follow are declined. */
 export function onContractOffer(
   turn: Turn,
   logged: Logged<PairStatement>,
@@ -206,20 +206,21 @@ export function onContractClosed(turn: Turn, from: SiteName, id: HostContract['i
 }
 
 /**
- * Holds that await a proof were issued while the contract was open, so their slots stay reserved.
+ * Credit holds that await a proof were issued while the contract was open, so their slots stay
+ * reserved.
  */
 function awaitsProof({ view }: Turn, id: HostContract['id']): boolean {
   return [...view.entries('holdChecks')].some(([, { contract }]) => contract === id)
 }
 
-/** Stops accepting new holds. A contract without tranches is deleted. */
+/** Stops accepting new credit holds. A contract without tranches is deleted. */
 function closeAtHost(turn: Turn, contract: HostContract): void {
   if (contract.tranches === 0) return deleteContract(turn, contract.id)
   const { closing: _, ...rest } = contract
   turn.view.put('hostContracts', contract.id, { ...rest, open: false })
 }
 
-/** Closes or deletes the contract, if due, after a tranche or a hold check has ended. */
+/** Closes or deletes the contract, if due, after a tranche or a credit hold check has ended. */
 export function closeIfOver(turn: Turn, id: HostContract['id']): void {
   const contract = turn.view.get('hostContracts', id)
   if (!contract) return

@@ -59,7 +59,9 @@ export function stateForGuest(turn: Turn, call: Announcement, state: HostState):
   }
 }
 
-/** Returns why a hold under this contract is declined, or undefined if its tasks may run now. */
+/**
+ * Returns why a credit hold under this contract is declined, or undefined if its tasks may run now.
+ */
 export function whyNoHold(
   { self, now }: Turn,
   { home, cores, walltimeSeconds }: HostContract,

@@ -15,7 +15,8 @@ import { isLeaseValid, reportOfTask, retryMsMin } from './records.ts'
 /** Longer than the time between two polls of the scheduler. */
 const unseenMs = 5_000
 /**
- * [METER-2] Maximum number of unaccepted interim claims, well below the ledger's limit per hold.
+ * [METER-2] Maximum number of unaccepted interim claims, well below the ledger's limit per credit
+ * hold.
  */
 export const openInterimMax = 16
 

@@ -47,7 +47,7 @@ import { checkEnd } from './tasks.ts'
 const retryMsMax = 60_000
 const stagingTriesMax = 10
 
-/** Handles the documents of a hold. For local work, they also open the contract. */
+/** Handles the documents of a credit hold. For local work, they also open the contract. */
 export function onDocuments(turn: Turn, from: SiteName, message: MessageOf<'documents'>): void {
   const { view } = turn
   // Check this first: verifying a long note is expensive, and unsolicited ones must not cost that.

@@ -47,7 +47,8 @@ function nextDay({ self, now }: Turn): number {
 }
 
 /**
- * [DAY-1] Issues the daily statements, or retries later if public statements are not allowed yet.
+ * [DAY-1] Issues the daily statements, or retries later if the site is in quarantine or its peers
+ * may still reveal that its ledger is out of date ([DELIVER-8]).
  */
 export function onDay(turn: Turn): void {
   const { view, now } = turn

@@ -67,7 +67,10 @@ function searchPrice(turn: Turn, note: string, statement: StatementOf<'usage'>):
   )
 }
 
-/** Totals must not fall below those of the latest claim, which is retained until the hold ends. */
+/**
+ * Totals must not fall below those of the latest claim, which is retained until the credit hold
+ * ends.
+ */
 function searchClaim(turn: Turn, note: string, statement: StatementOf<'usage'>): void {
   const last = turn.view.get('ledgerHolds', statement.hold)?.claims.at(-1)
   if (!last) return

@@ -20,7 +20,7 @@ export function queueNotice(turn: Turn, key: string, notice: Notice): void {
   turn.effects.push({ kind: 'giveNotices' })
 }
 
-/** Queues the final usage record of a hold, if usage records are enabled. */
+/** Queues the final usage record of a credit hold, if usage records are enabled. */
 export function noteFinalUsage(
   turn: Turn,
   hold: HoldRecord,

@@ -100,7 +100,9 @@ export function noteHeld(turn: Turn, { job }: HomeTranche, amount: bigint): void
   if (document) add(turn, document, heldNow, amount)
 }
 
-/** [ALLOW-3] Records an amount that the ledger has transferred for one of this site's holds. */
+/**
+ * [ALLOW-3] Records an amount that the ledger has transferred for one of this site's credit holds.
+ */
 export function noteSpent(
   turn: SpendingWriter,
   { sid, home }: { readonly sid: Sid; readonly home: SiteName },

@@ -72,7 +72,9 @@ export type Effect =
       readonly kind: 'showHeads'
       readonly to: readonly { readonly site: SiteName; readonly known: number }[]
     }
-  /** Prove that a hold is in the local log, under a head that the witnesses have cosigned. */
+  /**
+   * Prove that a credit hold is in the local log, under a head that the witnesses have cosigned.
+   */
   | {
       readonly kind: 'proveHold'
       readonly to: SiteName
@@ -80,7 +82,10 @@ export type Effect =
       readonly index: number
       readonly note: string
     }
-  /** Replay a home's log up to a cosigned head, to verify that its allocation covers the hold. */
+  /**
+   * Replay a home's log up to a cosigned head, to verify that its allocation covers the credit
+   * hold.
+   */
   | {
       readonly kind: 'replayPayer'
       readonly home: SiteName

@@ -37,12 +37,12 @@ export interface ObservedTask {
       }
     | {
         readonly kind: 'ended'
-        /** `stopped` means cancelled at the site, directly in the scheduler. */
+        /** How the task ended. `stopped` means cancelled at the site, directly in the scheduler. */
         readonly how: 'exited' | 'walltime' | 'memory' | 'cancelled' | 'stopped' | 'lost'
         readonly exitCode: number
         readonly startedEpochMs: number
         readonly endedEpochMs: number
-        /** Absent if the scheduler did not measure them. */
+        /** CPU time and peak memory. Absent if the scheduler did not measure them. */
         readonly cpuMs?: number
         readonly memoryBytesPeak?: number
         /** The scheduler's message if the command did not exit by itself. */
@@ -187,8 +187,8 @@ export type Event = { readonly at: number } & (
   /** The local head of this size was signed and sent. */
   | { readonly kind: 'headShown'; readonly size: number; readonly note: string }
   /**
-   * The result of `replayPayer`: whether the home's allocation covers the hold (`holds`), or why
-   * not.
+   * The result of `replayPayer`: whether the home's allocation covers the credit hold (`holds`), or
+   * why not.
    */
   | {
       readonly kind: 'payerReplayed'

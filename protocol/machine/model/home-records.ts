@@ -185,12 +185,15 @@ export interface ReportedUsage extends UsageTotal {
 }
 
 export type HomeTrancheState =
-  /** The hold was issued. The host must respond with `held` or `declined` before the deadline. */
+  /**
+   * The credit hold was issued. The host must respond with `held` or `declined` before the
+   * deadline.
+   */
   | { readonly kind: 'awarded' }
   | { readonly kind: 'live'; readonly leaseUntilEpochMs: number }
   /** The lease expired or the award timed out. The open tasks were requeued. */
   | { readonly kind: 'lapsed' }
-  /** The hold has ended, and nothing more is owed. */
+  /** The credit hold has ended, and nothing more is owed. */
   | { readonly kind: 'settled'; readonly how: SettledHow }
 
 /** `closed`: an operator abandoned the host. The operators must settle any later claims. */

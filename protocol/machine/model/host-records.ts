@@ -33,14 +33,17 @@ export interface HostContract {
   readonly tranches: number
   /** When the reservation of idle slots expires. */
   readonly reservedUntilEpochMs: number
-  /** Until this time, holds are accepted at the contract's price regardless of the price list. */
+  /**
+   * Until this time, credit holds are accepted at the contract's price regardless of the price
+   * list.
+   */
   readonly pricedUntilEpochMs?: number
   /** The scheduler queue that its price applies to; absent for the default queues. */
   readonly queue?: string
   /** The price list row that the pricing program selected, if any. */
   readonly row?: string
   readonly open: boolean
-  /** Set if the home has closed the contract but an earlier hold still awaits its proof. */
+  /** Set if the home has closed the contract but an earlier credit hold still awaits its proof. */
   readonly closing?: true
   /** Set once its job is included in a monthly job count (usage-months.ts). */
   readonly counted?: 1
@@ -52,7 +55,7 @@ export interface HostTranche {
   readonly home: SiteName
   readonly hold: Sid | ''
   readonly committed: { readonly doc: Hash | ''; readonly tasks: number }
-  /** When the hold arrived; earlier tranches start first. */
+  /** When the credit hold arrived; earlier tranches start first. */
   readonly takenEpochMs: number
   readonly tasks: Ranges
   /** Random salt in the tranche document, so that the document cannot be guessed from its hash. */
@@ -89,7 +92,7 @@ export interface HostTranche {
 }
 
 export type HostPhase =
-  /** The hold was accepted. The tranche waits for its documents and the home's `go`. */
+  /** The credit hold was accepted. The tranche waits for its documents and the home's `go`. */
   | 'waiting'
   | 'staging'
   | 'submitting'
@@ -144,7 +147,10 @@ export interface AnsweredCall {
   readonly outcome: CallOutcome
 }
 
-/** `nobody`: the pricing program did not respond, so the configured fallback decided. */
+/**
+ * Source of the bid decision. `nobody`: the pricing program did not respond, so the configured
+ * fallback decided.
+ */
 export type DecidedBy = 'rules' | 'load' | 'program' | 'nobody'
 
 export type CallOutcome =

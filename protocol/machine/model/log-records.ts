@@ -39,7 +39,7 @@ export interface DigestDay {
 
 /** The dimensions by which usage is aggregated for reports. */
 export interface UsageGroup {
-  /** `2026-03`, in UTC. */
+  /** Month, such as `2026-03`, in UTC. */
   readonly month: string
   readonly home: SiteName
   /** The site where the tasks ran. */
@@ -68,7 +68,7 @@ export interface UsageMonth extends UsageGroup, UsageTotal, UsageDetails {
 export interface JobUsage extends UsageMonth {
   readonly job: JobId
   readonly name: string
-  /** Absent in old records, and if the month had only payments. */
+  /** Run times. Absent in old records, and if the month had only payments. */
   readonly ran?: RunTimes
 }
 

@@ -202,7 +202,8 @@ export const messageShape = union('kind', {
    */
   cosigned: openRecord({ size: count, root: hash(), line: text({ bytesMax: 512 }) }),
   /**
-   * Proves (tlog-proof) that a hold on an allocation is in a head that the witnesses have cosigned.
+   * Proves (tlog-proof) that a credit hold on an allocation is in a head that the witnesses have
+   * cosigned.
    */
   hold_proof: openRecord({ hold: hash(), proof: text({ bytesMax: 16_384 }) }),
   /**

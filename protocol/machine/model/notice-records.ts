@@ -17,7 +17,7 @@ export interface JobNotice {
   readonly user: string
   /** Comma-separated email addresses; '' for the address that the site has for this user. */
   readonly to: string
-  /** `open` unless the job has ended. */
+  /** Job state: `open` unless the job has ended. */
   readonly state: 'open' | 'done' | 'failed' | 'cancelled' | 'expired'
   readonly total: number
   readonly done: number
@@ -43,7 +43,7 @@ export interface JobNotice {
 export interface UsageNotice {
   readonly kind: 'usage'
   readonly epochMs: number
-  /** The statement that claims it. */
+  /** The statement that claims the usage. */
   readonly usage: Sid
   readonly hold: Sid
   readonly home: SiteName
@@ -55,7 +55,7 @@ export interface UsageNotice {
   readonly amount: Microcredits
   /** Number of failed tasks; absent if unknown. */
   readonly failed?: number
-  /** Absent for an OGF usage record. */
+  /** Record format. Absent for an OGF usage record. */
   readonly format?: 'apel'
 }
 

@@ -71,7 +71,9 @@ export interface Self {
      */
     readonly interimSeconds: number
     readonly exposurePermille: number
-    /** Share of a hold that the host may take under the clause if this site does not respond. */
+    /**
+     * Share of a credit hold that the host may take under the clause if this site does not respond.
+     */
     readonly autoPermille: number
     readonly arbiter: SiteName | ''
     readonly awardWithinSeconds: number
@@ -174,7 +176,7 @@ export interface CapacityRecord {
   readonly node?: { readonly cores: number; readonly memoryMib: number }
   /** The largest possible task sizes. If undefined, all per-task limits can be combined. */
   readonly largest?: readonly LargestTask[]
-  /** Undefined if there are no resources other than cores and memory. */
+  /** Additional resources. Undefined if there are no resources other than cores and memory. */
   readonly more?: CapacityMore
   /** Capacity of the queues named in the price list. The values above exclude them. */
   readonly queues?: readonly QueueCapacityRecord[]

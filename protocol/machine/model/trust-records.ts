@@ -1,5 +1,5 @@
 // Defines the records that guard against dishonest or failing sites: log heads and their
-// cosignatures, evidence of misbehavior, holds awaiting proof, reconciliations and operator
+// cosignatures, evidence of misbehavior, credit holds awaiting proof, reconciliations and operator
 // decisions.
 
 import type { ContractId, Hash, Sid, SiteName } from '../../base/ids.ts'
@@ -84,16 +84,19 @@ export interface TrustTables extends RelationTables {
   cosigned: readonly Cosigned[]
   /** By origin. */
   challenges: Challenge
-  /** By hold: this site's holds on an allocation that it must prove to their hosts. */
+  /** By credit hold: this site's holds on an allocation that it must prove to their hosts. */
   proofsOwed: { readonly host: SiteName; readonly index: number }
-  /** By hold: final claims under a clause, and when each witness saw them in the local log. */
+  /**
+   * By credit hold: final claims under a clause, and when each witness saw them in the local log.
+   */
   clauseWatch: {
     readonly index: number
     readonly first: Readonly<Record<string, number>>
     readonly newest: Readonly<Record<string, number>>
   }
   /**
-   * By hold: holds on an allocation at this host. `size` is that of the proven head, or 0 before.
+   * By credit hold: holds on an allocation at this host. `size` is that of the proven head, or 0
+   * before.
    */
   holdChecks: {
     readonly home: SiteName
@@ -112,7 +115,7 @@ export interface TrustTables extends RelationTables {
   reconciles: ReconcileRecord
   /** By `site/reference`: payments and write-offs that this site has stated, each only once. */
   payments: PaymentRecord
-  /** By hold: this site's rulings as an arbiter. */
+  /** By credit hold: this site's rulings as an arbiter. */
   rulings: { readonly note: string; readonly amount: Microcredits }
 
   /** Volatile. By site: head requests that arrived before a head could be published [DELIVER-8]. */

@@ -40,14 +40,14 @@ function findHold(turn: Turn, prefix: string): Found {
     return refused('ambiguous', `${found.length} holds start with ${prefix}; add more digits`)
   }
   if (only) return ok(only)
-  return refused('not_found', `hold ${prefix} not found at this site; see gridnode ledger open`)
+  return refused('not_found', `hold ${prefix} not found at this site; run 'gridnode ledger open'`)
 }
 
 function refused(code: string, detail: string): Found & { readonly ok: false } {
   return { ok: false, refusal: { code, detail } }
 }
 
-/** Finds a hold with a final claim. `as` is the role that this site must have in it. */
+/** Finds a credit hold with a final claim. `as` is the role that this site must have in it. */
 function findFinal(turn: Turn, prefix: string, as: 'home' | 'host' | 'either'): FinalClaim {
   const found = findHold(turn, prefix)
   if (!found.ok) return found
@@ -72,7 +72,7 @@ function findFinal(turn: Turn, prefix: string, as: 'home' | 'host' | 'either'): 
   return ok({ hold, claim, other: hold.home === site ? hold.host : hold.home })
 }
 
-/** Rejects ending a hold while its results are still in transit. */
+/** Rejects ending a credit hold while its results are still in transit. */
 function tooEarly(turn: Turn, hold: HoldRecord): OperatorResult | undefined {
   const tranche = turn.view.get('homeTranches', trancheIdOf(hold.sid))
   if (tranche?.state.kind !== 'live' || hasAllResults(turn, tranche)) return undefined
@@ -82,7 +82,7 @@ function tooEarly(turn: Turn, hold: HoldRecord): OperatorResult | undefined {
   )
 }
 
-/** Updates the hold's tranche after a statement was issued. */
+/** Updates the credit hold's tranche after a statement was issued. */
 function after(turn: Turn, hold: HoldRecord, result: OperatorResult): OperatorResult {
   if (!result.ok) return result
   if (hold.home === turn.self.site) freeIfEnded(turn, trancheIdOf(hold.sid))

@@ -32,7 +32,7 @@ const paymentsMax = 10_000
 
 export function unknownSite(turn: Turn, site: SiteName): OperatorResult | undefined {
   if (site !== turn.self.site && isMember(turn.view, site)) return undefined
-  return notFound(`${site} is not another member; see gridnode peers`)
+  return notFound(`${site} is not another member; run 'gridnode peers'`)
 }
 
 function paymentKey(site: SiteName, reference: string): string {
@@ -134,7 +134,7 @@ export function agree(turn: Turn, { settle: prefix }: RequestOf<'settle_agree'>)
       if (kind === 'agree' && key.includes(`/=${prefix}`)) return succeeded('already agreed')
     }
     return notFound(
-      `no payment ${prefix} is awaiting this site's agreement; see gridnode ledger open`,
+      `no payment ${prefix} is awaiting this site's agreement; run 'gridnode ledger open'`,
     )
   }
   const over = overpaid(turn, only.debtor, only.creditor, only.amount)

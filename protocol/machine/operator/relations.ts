@@ -48,7 +48,7 @@ export function retire(turn: Turn, { site, forgive }: RequestOf<'retire'>): Oper
 }
 
 export function reinstate(turn: Turn, { site }: RequestOf<'reinstate'>): OperatorResult {
-  if (!isRetired(turn.view, site)) return notFound(`${site} is not retired; see gridnode peers`)
+  if (!isRetired(turn.view, site)) return notFound(`${site} is not retired; run 'gridnode peers'`)
   turn.view.remove('departed', site)
   noteSource(turn, site, 'config')
   grantCredit(turn, site)
@@ -82,7 +82,7 @@ export function block(turn: Turn, { verb: _, ...target }: RequestOf<'block'>): O
 export function unblock({ view }: Turn, target: RequestOf<'unblock'>): OperatorResult {
   const key = blockKey(target)
   if (!view.get('blocked', key)) {
-    return notFound(`${key} is not blocked; see gridnode guests blocked`)
+    return notFound(`${key} is not blocked; run 'gridnode guests blocked'`)
   }
   view.remove('blocked', key)
   const still = view.get('blocked', target.site)

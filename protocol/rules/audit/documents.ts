@@ -210,7 +210,10 @@ export interface Opened {
 }
 
 export interface Documents {
-  /** Matches the statement's commitments to known documents. `before` is its hold's prior usage. */
+  /**
+   * Matches the statement's commitments to known documents. `before` is its credit hold's prior
+   * usage.
+   */
   open(statement: Statement, before: UsageTotal | undefined): Opened[]
 }
 

@@ -1,5 +1,5 @@
 // The ledger tables that a replay writes to. The caller chooses where records are stored, so that
-// those of finished holds need not stay in memory.
+// those of finished credit holds need not stay in memory.
 
 import type { Hash, SiteName } from '../../base/ids.ts'
 import type { TreeNode } from '../../base/merkle.ts'
@@ -39,8 +39,8 @@ export interface TableOptions {
 export interface ReplayTables {
   readonly view: View<LedgerTables>
   /**
-   * Purges, after a reconciliation, the pair's holds that ended before the entry `before`, and
-   * older contracts that have no remaining hold.
+   * Purges, after a reconciliation, the pair's credit holds that ended before the entry `before`,
+   * and older contracts that have no remaining hold.
    */
   purgeBefore(pair: { readonly from: SiteName; readonly to: SiteName }, before: PurgeCutoff): void
   /** Returns the state hash that a snapshot of this ledger would have. */

@@ -1,7 +1,7 @@
 // Audits one log by replaying its leaves through the rules of the live ledger. Each violation
 // becomes a finding that names its entry, and the replay continues. Invariants: only accounts,
-// members, public statements and open holds must stay in memory; the caller decides where finished
-// records are stored. Every leaf is added to the tree, even if it is rejected.
+// members, public statements and open credit holds must stay in memory; the caller decides where
+// finished records are stored. Every leaf is added to the tree, even if it is rejected.
 
 import { unreachable } from '../../base/assert.ts'
 import { fromUtf8 } from '../../base/encoding.ts'

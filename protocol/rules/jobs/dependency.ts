@@ -20,7 +20,7 @@ export type Dependency = NonNullable<JobDocument['after']>[number]
 export interface Parent {
   /** Time by which all of its tasks had started or finished; 0 if some have not. */
   readonly begunEpochMs: number
-  /** Undefined while the job is open. */
+  /** How the job ended. Undefined while the job is open. */
   readonly end?: {
     readonly how: 'done' | 'failed' | 'cancelled' | 'expired'
     readonly epochMs: number

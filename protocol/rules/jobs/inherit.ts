@@ -38,7 +38,7 @@ export interface Inheritance {
 
 interface Change {
   readonly job: JobId
-  /** Undefined if the file was deleted. */
+  /** The new version of the file. Undefined if the file was deleted. */
   readonly file: ManifestFile | undefined
   readonly version: string
   readonly past: ReadonlySet<string>

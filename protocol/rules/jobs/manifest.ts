@@ -25,7 +25,7 @@ export interface ManifestFile {
   readonly executable: 0 | 1
   readonly sizeBytes: number
   readonly chunks: readonly Hash[]
-  /** Absent if unknown. */
+  /** Modification time. Absent if unknown. */
   readonly modifiedEpochUs?: number
 }
 

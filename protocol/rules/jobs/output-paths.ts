@@ -22,7 +22,7 @@ export interface StreamFacts {
 type Facts = Omit<StreamFacts, 'out' | 'error' | 'join'>
 
 export interface StreamPaths {
-  /** Undefined if the output is discarded, as with /dev/null. */
+  /** Path of standard output. Undefined if the output is discarded, as with /dev/null. */
   readonly out: string | undefined
   /** The same as `out` when both go to one file. */
   readonly error: string | undefined

@@ -53,7 +53,7 @@ export type WaitReason =
 /** Why no known site could run a job even if all sites were idle. */
 export interface Obstacle {
   readonly reason: ObstacleReason
-  /** For users: `needs 64 cores; the largest site has 4`. */
+  /** Explanation for users, such as `needs 64 cores; the largest site has 4`. */
   readonly detail: string
   /** For users: the suggested fix. */
   readonly advice: string

@@ -1,8 +1,8 @@
 // Rules for credit holds: contracts, requests, claims and their acceptance. Disputes are in
 // disputes.ts. Invariants: each function validates before it writes, and a hold ends once. After
-// the final usage, the two sites' statements may cross in transit. Therefore `accepted` only
-// increases, `asks` only decreases, and the hold is done when they meet. Both logs reach the same
-// result, in whatever order the statements arrive.
+// the final usage, the two sites' statements may cross: each is issued before the other arrives.
+// Therefore `accepted` only increases, `asks` only decreases, and the hold is done when they meet.
+// Both logs reach the same result, in whatever order the statements arrive.
 
 import type { Sid, SiteName } from '../../base/ids.ts'
 import { refuse } from '../../base/outcome.ts'
@@ -78,7 +78,8 @@ export function agreeContract(
     return unknownReference(`offer from ${statement.to} to ${statement.from}`, statement.contract)
   }
   if (contract.agreed !== '') return wrongState('the contract is already agreed')
-  // The home may have purged an older offer in a reconciliation that crossed this statement.
+  // The home may have purged an older offer in a reconciliation issued before this statement
+  // arrived.
   if (statement.at > contract.offeredEpochMs + contractLifeMs) {
     return wrongState('the contract was offered more than 30 days ago')
   }
@@ -274,7 +275,7 @@ export function acceptUsage(
   const at = hold.claims.findIndex(({ sid }) => sid === statement.usage)
   const claim = hold.claims[at]
   if (!claim) return unknownReference('(or superseded) usage claim', statement.usage)
-  // The host may have agreed to a higher amount in a statement that crossed this one.
+  // The host may have agreed to a higher amount in a statement issued before this one arrived.
   if (statement.amount < hold.accepted && hold.claimedFinal === 0) {
     return refuseDecrease('amount', hold.accepted, statement.amount)
   }
@@ -289,8 +290,8 @@ export function acceptUsage(
 }
 
 /**
- * Checks whether a hold can still receive an `accept`. After a hold has ended, the other site's
- * statements that crossed the end are still valid, but this site issues no more.
+ * Checks whether a credit hold can still receive an `accept`. After it has ended, this site issues
+ * no more, but those that the other site issued before it learned of the end are still valid.
  */
 export function mayBeAccepted({ state, claimedFinal }: HoldRecord, own: boolean): boolean {
   return state === 'held' || (!own && state === 'done' && claimedFinal === 1)

@@ -141,7 +141,8 @@ function agree(
   const proposal = proposalFor(view, statement.reconcile, statement)
   const isNew = statement.from === self && statement.e === openHead(view).epoch
   if (proposal?.kind !== 'reconcile') {
-    // Newer local offers may have crossed it. Neither site can use what the other now purges.
+    // This site may have issued newer offers while the statement was in transit. Neither site can
+    // use what the other now purges.
     return isNew ? unknownReference('reconciliation', statement.reconcile) : done
   }
   if (isNew && !agrees(view, statement.reconcile, proposal)) {

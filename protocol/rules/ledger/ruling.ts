@@ -1,5 +1,5 @@
-// Signs and parses an arbiter's ruling on the amount of a disputed hold. A ruling is not part of a
-// sequence. Either of the two sites may log it, and it takes effect once.
+// Signs and parses an arbiter's ruling on the amount of a disputed credit hold. A ruling is not
+// part of a sequence. Either of the two sites may log it, and it takes effect once.
 
 import { malformed, type Malformed } from '../../base/encoding.ts'
 import { parseSealed, seal, type Sealed } from '../../base/envelope.ts'

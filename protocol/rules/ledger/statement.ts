@@ -163,7 +163,10 @@ const countMax = 1_000_000_000
 const usageMax = Number.MAX_SAFE_INTEGER
 /** Maximum number of sites listed in one statement. The size limit also applies. */
 export const listedSitesMax = 1_000
-/** Maximum witnesses in a policy. A note has at most 16 signatures, one of which is the log's. */
+/**
+ * Maximum number of witnesses in the federation's policy. A signed note has at most 16 signatures,
+ * and the site that owns the ledger uses one.
+ */
 export const witnessesMax = 15
 /** Maximum heads in one statement; more would exceed the size limit. */
 export const headsMax = 64

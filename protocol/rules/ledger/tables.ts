@@ -1,6 +1,7 @@
-// Defines the ledger tables: the log's head and tree, members, sequences, contracts, holds and
-// accounts. Invariants: the rules write the tables in `coldLedgerTables` but never read them. An
-// entry, its tree nodes, its index and the new head are written together. A refusal writes nothing.
+// Defines the ledger tables: the log's head and tree, members, sequences, contracts, credit holds
+// and accounts. Invariants: the rules write the tables in `coldLedgerTables` but never read them.
+// An entry, its tree nodes, its index and the new head are written together. A refusal writes
+// nothing.
 
 import { assert } from '../../base/assert.ts'
 import { formatCheckpoint } from '../../base/checkpoint.ts'

@@ -55,7 +55,9 @@ export function trancheDocument({
   return { salt, tasks: formatRanges(tasks), ...(inputs && { inputs }) }
 }
 
-/** [CONTRACT-2] Returns a document's tasks, or undefined if the hold's hash or count differs. */
+/**
+ * [CONTRACT-2] Returns a document's tasks, or undefined if the credit hold's hash or count differs.
+ */
 export function trancheTasks(
   document: TrancheDocument,
   committed: { readonly doc: Hash; readonly tasks: number },

@@ -188,7 +188,9 @@ export function considerOffer(
   if (known && known.offer.sequence >= sequence) {
     return refuse({
       reason: 'not_newer',
-      detail: `offer ${known.offer.sequence} of ${site} is already known`,
+      detail:
+        `offer ${known.offer.sequence} of ${site} is already known; this offer is not newer ` +
+        'and is ignored',
     })
   }
   const verifier = context.verifierOf(site)

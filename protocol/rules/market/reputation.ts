@@ -7,7 +7,7 @@ import { microcredits, mulDivDown, type Microcredits } from '../../base/units.ts
 /** The prior m: an unknown site is treated as having fulfilled and failed this amount each. */
 export const priorMicrocredits = 10_000_000n
 
-/** Maximum weight of one hold, which can move an unknown site's score to 666 or 333. */
+/** Maximum weight of one credit hold, which can move an unknown site's score to 666 or 333. */
 export const holdWeightMax = 10_000_000n
 
 export const halfLifeMs = 90 * 86_400_000

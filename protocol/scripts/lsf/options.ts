@@ -69,7 +69,7 @@ const ignoredOptions: Readonly<Record<string, string>> = {
   wa: 'no warning is sent before the walltime expires',
   core_isolation: placement,
   Q: 'failed tasks are not requeued',
-  rnc: 'the home site counts attempts',
+  rnc: 'the home site counts attempts, so this has no effect',
   U: 'reservations are cluster-specific; the job is queued normally',
   V: 'it applies only to the submission command',
 }

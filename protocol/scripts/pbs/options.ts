@@ -200,7 +200,7 @@ const ignoredAttributes: Readonly<Record<string, string>> = {
   group_list: 'the host chooses the user account and its groups',
   job_radix: 'the host decides how processes are started',
   release_nodes_on_stageout: 'nodes are released when the task finishes',
-  run_count: 'the home site counts attempts',
+  run_count: 'the home site counts attempts, so this has no effect',
   sandbox: 'every task has its own directory',
   tolerate_node_failures: 'a task fails if it loses a node',
   umask: 'your own umask applies when you fetch the results',

@@ -26,10 +26,10 @@ export type SbatchTreatment =
   | { readonly kind: 'honoured'; readonly options: JobOptions }
   /** Its effect depends on other options (layout.ts). */
   | { readonly kind: 'layout' }
-  /** It applies to the submission command. */
+  /** An option that applies only to the submission command. */
   | { readonly kind: 'switch' }
   | { readonly kind: 'ignored'; readonly why: string }
-  /** It is cluster-specific. */
+  /** A cluster-specific option. */
   | { readonly kind: 'local' }
   /** It is an error, unless one of the gridnode options in `unless` is set. */
   | { readonly kind: 'refused'; readonly why: string; readonly unless?: Unless }

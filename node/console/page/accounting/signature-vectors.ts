@@ -1,6 +1,6 @@
-// Ed25519 test vectors with their expected results, identical to those in test/vectors. Lines hold
-// parts of the message (m), key (k) and signature (s). A browser that fails one of them does not
-// verify ledgers.
+// Ed25519 test vectors with their expected results, identical to those in test/vectors. Lines
+// contain parts of the message (m), key (k) and signature (s). A browser that fails one of them
+// does not verify ledgers.
 
 export interface SignatureVector {
   readonly holds: boolean

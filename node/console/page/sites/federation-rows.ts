@@ -12,7 +12,7 @@ import type { MapSite } from './federation-map.ts'
 export interface FederationRow extends MapSite {
   readonly peer: PeerRow
   readonly trade: TradeRow | undefined
-  /** Undefined if the site has no recent offer. */
+  /** Free cores. Undefined if the site has no recent offer. */
   readonly coresFree: number | undefined
   /** Price per core-hour in microcredits; undefined if the site has no recent offer. */
   readonly asks: string | undefined

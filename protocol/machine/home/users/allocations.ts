@@ -73,7 +73,7 @@ function reclaimed(view: Reader, { sid, amount, startsEpochMs }: GrantRecord): b
   return sum < amount ? sum : amount
 }
 
-/** Returns the amounts that this site's holds reserve at departed hosts, by allocation. */
+/** Returns the amounts that this site's credit holds reserve at departed hosts, by allocation. */
 export function strandedHolds(
   view: Reader,
   home: SiteName,
@@ -94,8 +94,8 @@ export function strandedHolds(
 }
 
 /**
- * Returns why the allocation cannot be spent now. [GRANT-3] A member's log may contain holds that
- * the local log has lost. [DELIVER-8] Cosignatures cannot be requested from witnesses yet.
+ * Returns why the allocation cannot be spent now. [GRANT-3] A member's log may contain credit holds
+ * that the local log has lost. [DELIVER-8] Cosignatures cannot be requested from witnesses yet.
  */
 export function whyAllocationSuspended(
   turn: Turn,

@@ -74,7 +74,7 @@ function whyRetained(turn: Turn, job: Job): string | undefined {
   const isUnsettled = job.contracts.some(
     (contract) => (turn.view.get('homeContracts', contract)?.tranches.length ?? 0) > 0,
   )
-  if (isUnsettled) return 'is not settled with its host yet; see gridnode status for that job'
+  if (isUnsettled) return "is not settled with its host yet; run 'gridnode status' for that job"
   return isWaitedFor(turn, job.id) ? 'is a dependency of an active job; try again later' : undefined
 }
 

@@ -5,7 +5,7 @@ export interface DomainLogin {
   readonly domain: string
   /** The name without its domain: `ada`. */
   readonly short: string
-  /** `ada.uni.example`, for a login whose short name is ambiguous. */
+  /** Qualified name, such as `ada.uni.example`, for a login whose short name is ambiguous. */
   readonly long: string
 }
 
