@@ -53,12 +53,12 @@ export const alter: Command = {
     deadline: {
       kind: 'value',
       value: 'WHEN',
-      help: "latest end time of all tasks; 'none': no limit",
+      help: "every task must end by then; 'none': no limit",
     },
     'start-by': {
       kind: 'value',
       value: 'WHEN',
-      help: "latest start time of all tasks; 'none': no limit",
+      help: "every task must start by then; 'none': no limit",
     },
     'at-most': {
       kind: 'value',

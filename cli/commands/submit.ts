@@ -154,7 +154,7 @@ export const jobOptionTable: OptionTable = {
       value: 'WHEN',
       help: 'earliest start: now+2hours, 16:00, 2030-01-20T12:00',
     },
-    'start-by': { kind: 'value', value: 'WHEN', help: 'latest start time of all tasks' },
+    'start-by': { kind: 'value', value: 'WHEN', help: 'every task must start by then' },
     'start-within': {
       kind: 'value',
       value: 'TIME',
@@ -163,7 +163,7 @@ export const jobOptionTable: OptionTable = {
     deadline: {
       kind: 'value',
       value: 'WHEN',
-      help: 'latest end time of all tasks; same format as --begin',
+      help: 'every task must end by then; same format as --begin',
     },
     late: {
       kind: 'value',

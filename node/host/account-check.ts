@@ -89,7 +89,7 @@ async function checkAccounts(names: readonly string[], directory?: string): Prom
       groups.set(account.gid, name)
       if (other === undefined || !usesSudo()) continue
       problems.push(
-        `${name} and ${other} have the same primary group and can read each other's tasks; ` +
+        `${name} and ${other} have the same primary group and can read each other's job files; ` +
           'give each account a separate group',
       )
     } catch (error) {

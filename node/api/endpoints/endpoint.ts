@@ -133,5 +133,5 @@ function resolveJob(
   const only = found[0]
   return only
     ? ok(only)
-    : refused('not_found', `job ${id} not found at this site; see gridnode status`)
+    : refused('not_found', `job ${id} not found at this site; run 'gridnode status'`)
 }

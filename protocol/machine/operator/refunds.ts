@@ -25,7 +25,7 @@ export function refund(turn: Turn, request: Request<'refund'>): OperatorResult {
     .filter(([, { job }]) => job.startsWith(prefix))
     .toSorted(([a], [b]) => compareBytes(b, a))
   const newest = records[0]?.[1]
-  if (!newest) return notFound(`no job ${prefix} has been charged; see gridnode report --by job`)
+  if (!newest) return notFound(`no job ${prefix} has been charged; run 'gridnode report --by job'`)
   const { job: id, user, project } = newest
   if (records.some(([, { job }]) => job !== id)) {
     return conflict(`several jobs start with ${prefix}; add more digits`)

@@ -1,6 +1,6 @@
 // Combines bids into plans for an entire job: how many tasks each site runs, when all are finished,
 // and the maximum cost. A plan is dominated, and can be filtered out, if another is at least as
-// good in both cost and time.
+// good in cost, time and number of sites.
 //
 // The model: a site runs as many tasks concurrently as it has slots, and each task uses its full
 // walltime at the site's speed. A site without a free slot starts after its stated queue wait.
