@@ -86,7 +86,7 @@ async function choose(firefox: Firefox, name: string): Promise<void> {
 /** Brings a script, and a file that goes along. */
 async function handIn(firefox: Firefox, script: string, file: string): Promise<void> {
   await choose(firefox, 'Submit')
-  await shown(firefox, 'Input files')
+  await shown(firefox, 'Drop inputs here')
   await firefox.chooseFiles([script])
   await shown(firefox, 'The job requests 1 task')
   await firefox.chooseFiles([file])
