@@ -49,7 +49,9 @@ export async function requireAccess(
 
 /** Returns a function that lists one message per unusable account, from a recent check. */
 export function openAccountCheck(
-  /** Undefined if tasks access their directories through a sandbox. */
+  /**
+   * Parent of the job directories. Undefined if tasks access their directories through a sandbox.
+   */
   jobsDirectory: string | undefined,
 ): (rules: AccountRules) => Promise<readonly string[]> {
   let last: { names: string; untilMs: number; faults: readonly string[] } | undefined
@@ -87,7 +89,7 @@ async function checkAccounts(names: readonly string[], directory?: string): Prom
       groups.set(account.gid, name)
       if (other === undefined || !usesSudo()) continue
       problems.push(
-        `${name} and ${other} have the same primary group and can read each other's tasks; ` +
+        `${name} and ${other} have the same primary group and can read each other's job files; ` +
           'give each account a separate group',
       )
     } catch (error) {
