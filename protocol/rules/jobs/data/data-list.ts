@@ -99,6 +99,8 @@ export const dataListShape = record({
   /** With `--each`: the value of GRIDNODE_INPUT for each task, starting at task 0. */
   each: optional(list(path, { min: 1, max: limits.tasksPerJob })),
   image: optional(imageShape),
+  /** Files and directories of the input tree that tasks only read, and can therefore share. */
+  read_only: optional(list(path, { max: dataEntriesMax })),
 })
 export type DataList = Omit<Shaped<typeof dataListShape>, 'kind'>
 
@@ -118,11 +120,12 @@ export function decodeDataList(bytes: Uint8Array): Outcome<DataList, Malformed> 
   return error === undefined ? ok(dataList) : malformed(error)
 }
 
-function dataListError({ entries, each = [], image }: DataList): string | undefined {
+function dataListError(dataList: DataList): string | undefined {
+  const { entries, each = [], image, read_only: readOnly = [] } = dataList
   const subpaths = [...entries, ...(image ? [image] : [])].flatMap((one) =>
     one.kind === 'dataset' && one.subpath !== '' ? [one.subpath] : [],
   )
-  const paths = [...entries.map((entry) => entry.path), ...each, ...subpaths]
+  const paths = [...entries.map((entry) => entry.path), ...each, ...subpaths, ...readOnly]
   const invalid = paths.find((one) => pathErrorOf(one) !== undefined || isDataPath(one))
   if (invalid !== undefined) return `invalid path ${JSON.stringify(invalid.slice(0, 200))}`
   const unpinned = entries.find(
