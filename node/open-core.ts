@@ -14,6 +14,7 @@ import { resultBytesMax } from './config/settings.ts'
 import { openProjectSlices } from './home/project-slices.ts'
 import { isProjectRequest } from './home/slice-request.ts'
 import { openBidder } from './host/bidder.ts'
+import { dataCapacityOf } from './host/data-capacity.ts'
 import { withGuestCores } from './host/guest-cores.ts'
 import { openSpoolSpace } from './host/spool-space.ts'
 import { withJobAccounts } from './host/sudo-workspace.ts'
@@ -279,7 +280,7 @@ function openLog({ directory, keys, store, tables, snapshots }: CoreParts): Prom
 }
 
 function openWatch(
-  { directory, config, logger, chunks }: CoreParts,
+  { directory, config, current, logger, chunks }: CoreParts,
   driver: Driver,
   loop: Loop,
 ): Watch {
@@ -292,6 +293,12 @@ function openWatch(
     walltimeSecondsMax:
       scheduler.kind === 'embedded' ? scheduler.walltimeSecondsMax : Number.MAX_SAFE_INTEGER,
     spoolBytesFree: () => space.bytesFree(),
+    dataCapacity: () =>
+      dataCapacityOf({
+        config: current.config.data,
+        cache: { bytesMax: current.config.data.cacheBytesMax ?? config.staging.spoolBytesMax },
+        images: { support: 'none' },
+      }),
     ...config.polling,
   })
 }

@@ -19,6 +19,8 @@ const liveSections = new Set([
   'person',
   'project',
   'billing',
+  'data',
+  'dataset',
 ])
 const liveKeys = new Set([
   'scheduler.draining',

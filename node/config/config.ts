@@ -23,6 +23,7 @@ import type { HostPrices } from '../../protocol/rules/market/prices.ts'
 import { codeOf, messageOf, Problem } from '../system/failure.ts'
 import { buildBilling } from './billing.ts'
 import { buildConsole, consoleIssues, type ConsoleConfig } from './console.ts'
+import { buildData, dataIssues, type DataConfig } from './data.ts'
 import { describe, isTable, type ListenAddress, type Machine } from './fields.ts'
 import { buildPolling, type Polling } from './polling.ts'
 import { buildGuests, buildPrices, priceIssues } from './prices.ts'
@@ -122,6 +123,7 @@ export interface Config {
     /** Directory for running jobs, absolute or relative to the data directory. */
     readonly jobsDirectory: string
   }
+  readonly data: DataConfig
   /** Mapping of jobs to local accounts, and rules for exporting local jobs. */
   readonly accounts: AccountRules & { readonly shared?: boolean | undefined }
   /** Operator names by user key. Operators may control every job of this site from any site. */
@@ -335,6 +337,7 @@ function* contradictions(read: ConfigRead): Iterable<readonly [readonly string[]
     ]
   }
   yield* consoleIssues(read)
+  yield* dataIssues(read)
   yield* queueIssues(read)
   yield* priceIssues(read)
   yield* projectIssues(read)
@@ -420,6 +423,7 @@ function build(read: ConfigRead): Config {
       keepResultsSeconds: staging.keep_results,
       jobsDirectory: staging.jobs,
     },
+    data: buildData(read),
     limits: {
       jobsOpenMax: read.limits.jobs_open,
       defaultBudgetMicrocreditsMax: read.limits.default_budget,

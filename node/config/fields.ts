@@ -6,7 +6,7 @@
 import { isIPv4, isIPv6 } from 'node:net'
 import * as v from 'valibot'
 import { parseSiteName, type SiteName } from '../../protocol/base/ids.ts'
-import type { Outcome } from '../../protocol/base/outcome.ts'
+import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
 import {
   formatBytes,
   formatCredits,
@@ -370,6 +370,13 @@ export function lines<T>(
   )
 }
 
+export function siteNames(): Field<readonly SiteName[]> {
+  return lines('site names', (name) => {
+    const site = parseSiteName(name)
+    return site ? ok(site) : refuse({ detail: `expected a site name, got ${JSON.stringify(name)}` })
+  })
+}
+
 /** TOML parses an unquoted `b.example` as the key `example` of the table `b`. */
 const quotingHint = '; a name that contains a dot must be quoted, as in "a.b"'
 
@@ -399,7 +406,9 @@ export function section<const Entries extends v.ObjectEntries>(
         const what =
           type === 'strict_object' && !keys.includes(name)
             ? `unknown key; expected one of ${keys.join(', ')}${hint}`
-            : message
+            : type === 'strict_object'
+              ? 'missing; this key is required'
+              : message
         addIssue({ message: what, path: [pathItem(input, name)] })
       }
       return NEVER

@@ -3,8 +3,6 @@
 
 import * as v from 'valibot'
 import { encode } from '../../protocol/base/encoding.ts'
-import { parseSiteName, type SiteName } from '../../protocol/base/ids.ts'
-import { ok, refuse } from '../../protocol/base/outcome.ts'
 import { unshape } from '../../protocol/base/shape.ts'
 import { formatBytes, microcreditsMax, type Microcredits } from '../../protocol/base/units.ts'
 import type { GuestRules } from '../../protocol/rules/market/guests.ts'
@@ -25,15 +23,6 @@ const mebibyte = 2 ** 20
 const asTariff = { otherwise: 'as in [tariff]' }
 const amount = (): fields.Field<Microcredits> => fields.credits(microcreditsMax)
 
-const homes = fields.lines('site names', (text) => {
-  const site = parseSiteName(text)
-  return site
-    ? ok(site)
-    : refuse({
-        detail: `expected a site name, got ${JSON.stringify(text)}`,
-      })
-})
-
 export const priceSchema = v.strictObject({
   hours: key(
     'Hours during which this price applies, such as "mon-fri 18:00-08:00" or "sat,sun", in ' +
@@ -48,7 +37,9 @@ export const priceSchema = v.strictObject({
     fields.flag(),
     false,
   ),
-  homes: key('Sites to whose jobs this price applies.', homes, [], { otherwise: 'all sites' }),
+  homes: key('Sites to whose jobs this price applies.', fields.siteNames(), [], {
+    otherwise: 'all sites',
+  }),
   gpus: optionalKey(
     'Restricts this price to tasks with GPUs (true) or without GPUs (false).',
     fields.flag(),
@@ -182,7 +173,7 @@ function rowOf(name: string, read: RowRead, tariff: PricesRead['tariff']): HostP
     name,
     ...(read.hours.length > 0 && { hours: read.hours.map(({ text }) => text) }),
     ...(read.whole_walltime && { whole_walltime: {} }),
-    ...(read.homes.length > 0 && { homes: read.homes as readonly SiteName[] }),
+    ...(read.homes.length > 0 && { homes: read.homes }),
     ...(gpus !== undefined && { gpus: Number(gpus) }),
     ...(memory !== undefined && { memory_mib_min: Math.ceil(memory / mebibyte) }),
     ...(cores !== undefined && { cores_min: cores }),

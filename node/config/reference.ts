@@ -3,6 +3,7 @@
 
 import * as v from 'valibot'
 import { isReloadable } from './changes.ts'
+import { datasetSchema } from './data.ts'
 import type { KeyNotes, Machine } from './fields.ts'
 import { priceSchema } from './prices.ts'
 import { queueSchema } from './queues.ts'
@@ -28,6 +29,7 @@ const anyMachine: Machine = { cores: 1, memoryBytes: 2 ** 30 }
 /** Sections whose tables the administrator names, such as `[queue.NAME]`. */
 const named: Readonly<Record<string, v.GenericSchema>> = {
   price: priceSchema,
+  dataset: datasetSchema,
   queue: queueSchema,
   person: userSchema,
   project: projectSchema,

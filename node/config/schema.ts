@@ -16,6 +16,7 @@ import {
 } from '../../protocol/rules/jobs/users/account-map.ts'
 import { billingSchema } from './billing.ts'
 import { consoleSchema } from './console.ts'
+import { dataSections } from './data.ts'
 import * as fields from './fields.ts'
 import { key, optionalKey, requiredKey, type Machine } from './fields.ts'
 import { notifySchema } from './notify.ts'
@@ -378,6 +379,7 @@ export const sections = {
       '30d',
     ),
   }),
+  ...dataSections,
   ...queuesSections,
   notify: notifySchema,
   ...usersSections,
@@ -440,6 +442,8 @@ export function schemaFor(kind: unknown, machine: Machine) {
     accounts: optional(sections.accounts),
     operators: optional(sections.operators),
     staging: optional(sections.staging),
+    data: optional(sections.data),
+    dataset: optional(sections.dataset),
     queues: optional(sections.queues),
     queue: optional(sections.queue),
     notify: optional(sections.notify),

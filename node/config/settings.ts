@@ -6,6 +6,7 @@ import type { Self } from '../../protocol/machine/model/tables.ts'
 import type { UnisolatedUse } from '../../protocol/rules/jobs/users/account-map.ts'
 import { version } from '../system/version.ts'
 import type { Config } from './config.ts'
+import { dataRulesOf } from './data.ts'
 
 const roundRetryMsMin = 2_000
 const roundRetryMsMax = 60_000
@@ -25,6 +26,7 @@ export function settingsOf(config: Config): Settings {
     },
     guests: config.guests,
     prices: config.prices,
+    data: dataRulesOf(config.data),
     market: {
       windowMs: config.market.windowMs,
       bidValidSeconds: config.market.bidValiditySeconds,

@@ -27,6 +27,7 @@ export function configText(initial: InitialConfig, machine: Machine): string {
     ['network.listen', `[${initial.listen.map((one) => JSON.stringify(one)).join(', ')}]`],
     ['scheduler.kind', JSON.stringify(initial.scheduler)],
     ['accounts.shared', 'false'],
+    ['data.from', '["public"]'],
     ['credit.default_limit', '"10000 cr"'],
     ['site.time_zone', JSON.stringify(machineTimeZone())],
     ['limits.default_budget', '"5000 cr"'],
@@ -78,7 +79,11 @@ function lineOf(key: ConfigKey, chosen: ReadonlyMap<string, string>): string {
   return `${about}${value === undefined ? '#' : ''}${assigned}`
 }
 
-const exampleNames: Readonly<Record<string, string>> = { person: 'eve', project: 'physics' }
+const exampleNames: Readonly<Record<string, string>> = {
+  dataset: 'genomes',
+  person: 'eve',
+  project: 'physics',
+}
 
 function exampleSection(section: string, keys: readonly ConfigKey[]): string {
   const lines = keys.map(
@@ -91,7 +96,8 @@ const comment = (text: string): string => wrapped(text, '# ', 100)
 
 /** Sets `section.key` by replacing its line, whether commented out or not, or by adding one. */
 function setKey(text: string, path: string, value: string): string {
-  const match = /^(credit\.limits|billing\.addresses|[a-z_]+)\.([A-Za-z0-9_.-]+)$/.exec(path)
+  const match =
+    /^(credit\.limits|billing\.addresses|dataset\.[\w-]+|[a-z_]+)\.([A-Za-z0-9_.-]+)$/.exec(path)
   if (!match || /[\r\n]/.test(value)) {
     const shape = 'section.key and a TOML value on one line'
     throw new Problem('config', `cannot set ${JSON.stringify(path)}: expected ${shape}`)

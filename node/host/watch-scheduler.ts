@@ -14,6 +14,7 @@ import type {
 } from '../../protocol/machine/model/tables.ts'
 import { gpuModelAttributes } from '../../protocol/rules/jobs/gpu-model.ts'
 import { abilityNames, type Ability } from '../../protocol/rules/jobs/needs.ts'
+import type { DataCapacity } from '../../protocol/rules/market/site-data.ts'
 import type { Polling } from '../config/polling.ts'
 import type { Loop } from '../loop/loop.ts'
 import type {
@@ -36,6 +37,8 @@ export interface WatchOptions extends Polling {
   /** Maximum walltime, in addition to any limit of the scheduler. */
   readonly walltimeSecondsMax: number
   spoolBytesFree(): Promise<number>
+  /** Without it, the site accepts no jobs that have a data list. */
+  dataCapacity?(): Promise<DataCapacity>
 }
 
 export interface Watch {
@@ -72,8 +75,10 @@ function extendedCapacity(driver: Driver, capacity: Capacity): { more: CapacityM
     gpus: abilities.gpus,
     licences: abilities.licences,
     seen_at: abilities.seenAt,
-    // This depends on the site's account map, not on the scheduler.
+    // These depend on the site's configuration, not on the scheduler.
     accounts: false,
+    data: false,
+    image: false,
   }
   const supported = abilityNames.filter((name) => supports[name])
   const { nodesTotal = 1, gpusTotal = 0, gpusFree = 0, licences = [] } = capacity
@@ -187,7 +192,9 @@ export function watchScheduler(options: WatchOptions): Watch {
         if (changed.length > 0) loop.push({ kind: 'tasksObserved', tasks: changed })
       }
       if (capacity) {
-        pushCapacity(capacityRecord(capacity, await options.spoolBytesFree()))
+        const record = capacityRecord(capacity, await options.spoolBytesFree())
+        const data = await options.dataCapacity?.()
+        pushCapacity({ ...record, ...(data && { data }) })
         capacityReadMs = requestedMs
       }
       if (failing) logger.info('the scheduler is responding again')

@@ -39,6 +39,7 @@ import { noteTimes } from './host/clause.ts'
 import { onContractClosed, onContractOffer } from './host/contracts.ts'
 import { onGuestsEndRequested } from './host/guests.ts'
 import { onHeartbeatAck, onHomeUp } from './host/heartbeat.ts'
+import { onSourcesFailed } from './host/job-data.ts'
 import { reportMarked } from './host/reports.ts'
 import { onCommandDone, onCommandFailed, onControl } from './host/task-control.ts'
 import { onTaskCollected, onTaskCollectFailed, onTasksObserved } from './host/tasks.ts'
@@ -211,6 +212,8 @@ function route(turn: Turn, event: Event): void {
       return onStaged(turn, event)
     case 'trancheStagingFailed':
       return onStagingFailed(turn, event)
+    case 'trancheSourcesFailed':
+      return onSourcesFailed(turn, event)
     case 'trancheSubmitted':
       return onSubmitted(turn, event)
     case 'trancheSubmitRefused':

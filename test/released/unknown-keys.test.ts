@@ -51,6 +51,7 @@ t('are passed over in every record of an offer', () => {
     licences: [{ name: 'solver', count: 3 }],
     largest: [{ cores: 4, memory_mib: 512, walltime_seconds: 600 }],
     guests: { from_ms: nowMs },
+    data: { from: ['public'], datasets: [{ name: 'genomes', version: '1' }], cache_bytes: 1 },
     prices: {
       offset_minutes: 0,
       offset_changes: [{ at_ms: nowMs + 1, offset_minutes: 60 }],

@@ -19,6 +19,7 @@ import {
   type StoredOffer,
 } from '../../rules/market/offer.ts'
 import { offeredList, priceEnds, smallTask } from '../../rules/market/prices.ts'
+import { dataAbilities, offeredData } from '../../rules/market/site-data.ts'
 import { offeredFactor, programFactor, queryOfferPrice } from '../host/bidder.ts'
 import { committed, coresLeft, gpusLeft, isDraining, memoryLeft } from '../host/capacity.ts'
 import { postedPrices, pricesNow, publicPrices } from '../host/prices.ts'
@@ -80,7 +81,15 @@ export function refreshOffer(turn: Turn): boolean {
   const pace = paceOf(turn)
   const sequence = Math.max((view.get('offerSequence', 'own') ?? 0) + 1, now)
   const valid_seconds = Math.max(drafted.valid_seconds, pace.validSeconds)
-  const offer = { ...drafted, valid_seconds, sequence, at: now }
+  // [DATA-12] Every eviction changes this time, so it is not in the digest and triggers no offer.
+  const kept_since_ms = view.get('capacity', 'own')?.data?.keptSinceEpochMs
+  const offer = {
+    ...drafted,
+    ...(kept_since_ms !== undefined && { kept_since_ms }),
+    valid_seconds,
+    sequence,
+    at: now,
+  }
   const note = noteOf(turn, offer)
   view.put('offerSequence', 'own', sequence)
   view.put('offerState', 'own', { publishedEpochMs: now, digest, pace })
@@ -132,6 +141,10 @@ function draftOffer(turn: Turn): ClusterOffer | undefined {
   const tariff = postedPrices(turn)
   if (!capacity || !tariff || !capacity.reachable) return undefined
   const { queues = [] } = capacity
+  const siteAbilities = [
+    ...(self.accounts && self.accounts.map.length > 0 ? ['accounts' as const] : []),
+    ...dataAbilities(capacity.data),
+  ]
   return {
     fed: self.federation,
     site: self.site,
@@ -156,13 +169,11 @@ function draftOffer(turn: Turn): ClusterOffer | undefined {
     prices: publicPrices(turn),
     attributes: attributesOf(turn, capacity),
     ...(self.resultsMibMax !== undefined && { results_mib_max: self.resultsMibMax }),
-    ...(self.accounts && self.accounts.map.length > 0 && { abilities: ['accounts' as const] }),
+    ...(siteAbilities.length > 0 && { abilities: siteAbilities }),
+    ...(capacity.data && { data: offeredData(self.data, capacity.data) }),
     ...largestOf(capacity),
     ...(capacity.more && {
-      abilities: [
-        ...capacity.more.abilities,
-        ...(self.accounts && self.accounts.map.length > 0 ? ['accounts' as const] : []),
-      ],
+      abilities: [...capacity.more.abilities, ...siteAbilities],
       nodes_total: capacity.more.nodesTotal,
       gpus_total: Math.max(capacity.more.gpusTotal, ...queues.map(({ gpusTotal }) => gpusTotal)),
       gpus_free: Math.max(0, gpusLeft(turn), ...queues.map(({ name }) => gpusLeft(turn, name))),
@@ -272,13 +283,17 @@ function isWithin(one: LargestTask, other: LargestTask): boolean {
   )
 }
 
-function attributesOf(turn: Turn, { more }: CapacityRecord): ClusterOffer['attributes'] {
+function attributesOf(turn: Turn, { more, data }: CapacityRecord): ClusterOffer['attributes'] {
   // The capacity is still advertised, so that homes of any version call and receive the reason.
   const closed =
     whyUnisolated(turn, 'guest') === undefined
       ? []
       : [{ name: 'no_guests', value: 'neither job accounts nor a sandbox' }]
-  const attributes = [...closed, ...(more?.attributes ?? []), ...turn.self.attributes]
+  const software = (data?.programs ?? []).map(({ name, version }) => ({
+    name: `software_${name}`,
+    value: version,
+  }))
+  const attributes = [...closed, ...software, ...(more?.attributes ?? []), ...turn.self.attributes]
   return [...new Map(attributes.map((one) => [one.name, one])).values()].map(({ name, value }) =>
     typeof value === 'string' ? { kind: 'text', name, value } : { kind: 'number', name, value },
   )

@@ -238,6 +238,12 @@ export type Event = { readonly at: number } & (
       readonly permanent: boolean
       readonly detail: string
     }
+  /** [DATA-6] Sources cannot be fetched. A failure without `task` affects every task. */
+  | {
+      readonly kind: 'trancheSourcesFailed'
+      readonly tranche: TrancheId
+      readonly failures: readonly { readonly task?: number; readonly detail: string }[]
+    }
   | { readonly kind: 'trancheSubmitted'; readonly tranche: TrancheId; readonly localId: string }
   | { readonly kind: 'trancheSubmitRefused'; readonly tranche: TrancheId; readonly detail: string }
   | { readonly kind: 'trancheSubmitFailed'; readonly tranche: TrancheId; readonly detail: string }

@@ -24,6 +24,7 @@ import type { InputTree, OpenBid } from '../../rules/market/contract.ts'
 import type { GuestRules } from '../../rules/market/guests.ts'
 import type { ClusterOffer, StoredOffer } from '../../rules/market/offer.ts'
 import type { HostPrices } from '../../rules/market/prices.ts'
+import type { DataCapacity, DataRules } from '../../rules/market/site-data.ts'
 import type { ControlTables } from './control-records.ts'
 import type { Auction, HomeContract, HomeTask, HomeTranche, Job } from './home-records.ts'
 import type {
@@ -61,6 +62,8 @@ export interface Self {
   readonly guests?: GuestRules | undefined
   /** Price rows that override the tariff, if any. */
   readonly prices?: HostPrices
+  /** The permitted origins and the data sets; none if absent. */
+  readonly data?: DataRules
   readonly market: {
     readonly windowMs: number
     readonly bidValidSeconds: number
@@ -178,6 +181,8 @@ export interface CapacityRecord {
   readonly largest?: readonly LargestTask[]
   /** Additional resources. Undefined if there are no resources other than cores and memory. */
   readonly more?: CapacityMore
+  /** Undefined if the site cannot run jobs that have a data list. */
+  readonly data?: DataCapacity
   /** Capacity of the queues named in the price list. The values above exclude them. */
   readonly queues?: readonly QueueCapacityRecord[]
   /** Messages for the operator that explain why less capacity than configured is available. */

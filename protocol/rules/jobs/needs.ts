@@ -21,6 +21,9 @@ export const abilityNames = [
   'seen_at',
   /** Tasks run under their owners' accounts, according to the site's account map. */
   'accounts',
+  /** [DATA-3] Jobs may have a data list (`data`) and a container image (`image`). */
+  'data',
+  'image',
 ] as const
 export type Ability = (typeof abilityNames)[number]
 
@@ -126,6 +129,8 @@ const abilityTexts: Readonly<Record<Ability, string>> = {
   licences: 'track licenses',
   seen_at: "mount a task's directory at its submission path",
   accounts: 'run tasks under per-user accounts',
+  data: 'stage remote or per-task inputs',
+  image: 'run tasks in a container image',
 }
 
 /** Checks whether the site can ever run a task of this size. Returns the first reason why not. */

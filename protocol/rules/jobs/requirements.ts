@@ -17,8 +17,12 @@ import { ok, refuse, type Outcome } from '../../base/outcome.ts'
 import { matchingGpuModel, offeredGpuModels, requiredGpuModel } from './gpu-model.ts'
 import { compareVersions } from './version-order.ts'
 
-/** A string, a number, a list of strings, or a map of numbers. */
-export type Attribute = string | number | readonly string[] | Readonly<Record<string, number>>
+/** A string, a number, a list of strings, or a map. */
+export type Attribute =
+  | string
+  | number
+  | readonly string[]
+  | Readonly<Record<string, number | string>>
 export type Attributes = Readonly<Record<string, Attribute>>
 
 export interface AttributeKind {
@@ -62,6 +66,7 @@ export const requirementAttributes: Readonly<Record<string, AttributeKind>> = {
   cpu_model: { kind: 'text', help: 'CPU model' },
   interconnect: { kind: 'text', help: 'network between nodes, such as infiniband' },
   software: { kind: 'texts', help: 'versions: software["gcc"] >= "12.2"' },
+  datasets: { kind: 'texts', help: 'data set versions: datasets["genomes"] >= "2026"' },
   kernel: { kind: 'text', help: 'kernel version: kernel >= "5.10"' },
   gridnode_version: { kind: 'text', help: 'daemon version: gridnode_version >= "0.2"' },
   gpu_model: { kind: 'text', help: 'GPU model: gpu_model == "a100"' },
@@ -112,7 +117,7 @@ const glueValues: Readonly<Record<string, ReadonlyMap<unknown, string>>> = {
 
 /** The attribute `software_gcc` of an offer is `software["gcc"]` in an expression. */
 const textsPrefixes = Object.entries(requirementAttributes)
-  .filter(([, attribute]) => attribute.kind === 'texts')
+  .filter(([name, attribute]) => attribute.kind === 'texts' && name !== 'datasets')
   .map(([name]) => ({ name, prefix: `${name}_` }))
 
 export interface RequirementRefusal {
@@ -359,6 +364,8 @@ function contextOf(attributes: Attributes): Record<string, unknown> {
       context[name] = new Map(numbers)
     }
   }
+  const { datasets = {} } = attributes
+  if (typeof datasets === 'object') context['datasets'] = new Map(Object.entries(datasets))
   for (const [glue, own] of synonyms) if (own in context) context[glue] = context[own]
   return context
 }
@@ -376,6 +383,10 @@ export function valuesNamed(text: string, attributes: Attributes): string {
         : attributes[own.get(name) ?? name]
     const plain = typeof value === 'string' || typeof value === 'number'
     if (plain && Object.hasOwn(requirementAttributes, name)) shown.push(`${name} = ${value}`)
+  }
+  const { datasets } = attributes
+  for (const [name, version] of Object.entries(typeof datasets === 'object' ? datasets : {})) {
+    if (text.includes(`datasets["${name}"]`)) shown.push(`datasets["${name}"] = "${version}"`)
   }
   return shown.slice(0, valuesShownMax).join(', ')
 }

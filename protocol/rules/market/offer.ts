@@ -49,6 +49,7 @@ import {
   type PriceList,
   type PriceRow,
 } from './prices.ts'
+import { offeredDataShape } from './site-data.ts'
 
 const count = (): ReturnType<typeof integer> => integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
 const attributeName = text({ bytesMax: 64, pattern: /^[a-z][a-z0-9_]*$/ })
@@ -109,6 +110,10 @@ export const offerShape = openRecord({
   abilities: optional(knownOf(abilityNames, { max: 64 })),
   /** [RUN-13] Size limit for the new and changed files of one task; absent at released sites. */
   results_mib_max: optional(count()),
+  /** [DATA-3] Origins, data sets and cache size. Present with the ability `data`. */
+  data: optional(offeredDataShape),
+  /** [DATA-12] Every input that was used after this time is still in the cache or the spool. */
+  kept_since_ms: optional(count()),
   nodes_total: optional(count()),
   gpus_total: optional(count()),
   gpus_free: optional(count()),
@@ -247,6 +252,9 @@ export function offerAttributes(offer: ClusterOffer): Attributes {
     licences: Object.fromEntries((offer.licences ?? []).map(({ name, count: has }) => [name, has])),
     queues: offer.queues ?? [],
     abilities: offer.abilities ?? [],
+    datasets: Object.fromEntries(
+      (offer.data?.datasets ?? []).map(({ name, version }) => [name, version]),
+    ),
   }
 }
 

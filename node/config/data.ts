@@ -1,0 +1,195 @@
+// The config sections for the data of jobs: `[data]` (permitted origins, cache and images) and the
+// data sets in `[dataset.NAME]`.
+
+import { isIP } from 'node:net'
+import * as v from 'valibot'
+import { encode } from '../../protocol/base/encoding.ts'
+import type { SiteName } from '../../protocol/base/ids.ts'
+import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
+import { shaped, unshape } from '../../protocol/base/shape.ts'
+import { formatBytes } from '../../protocol/base/units.ts'
+import { datasetName } from '../../protocol/rules/jobs/data/data-list.ts'
+import { datasetsMax, originName, originsMax } from '../../protocol/rules/jobs/data/job-data.ts'
+import {
+  offeredData,
+  offeredDataBytesMax,
+  publicOrigins,
+  type DataRules,
+} from '../../protocol/rules/market/site-data.ts'
+import * as fields from './fields.ts'
+import { key, optionalKey, requiredKey } from './fields.ts'
+
+export interface DatasetConfig {
+  readonly path: string
+  /** '' if the data set has no version. */
+  readonly version: string
+  /** The sites whose jobs may use the data set; empty means all. */
+  readonly homes: readonly SiteName[]
+}
+
+export interface DataConfig {
+  /** `public`, or origins as `URL.origin` returns them. */
+  readonly from: readonly string[]
+  readonly never: readonly string[]
+  /** May contain credentials, so it must not be logged or published. */
+  readonly proxy: string | undefined
+  /** Undefined means a quarter of the file system of `staging.jobs`. */
+  readonly cacheBytesMax: number | undefined
+  readonly images: 'auto' | 'bubblewrap' | 'apptainer' | 'none'
+  readonly datasets: ReadonlyMap<string, DatasetConfig>
+}
+
+type Parsed = Outcome<string, { readonly detail: string }>
+
+/** Returns an HTTP or HTTPS URL that has no path, query or fragment. */
+function serverUrl(text: string): URL | undefined {
+  const url = URL.parse(text)
+  const isServer =
+    url !== null && /^https?:$/.test(url.protocol) && url.pathname + url.search + url.hash === '/'
+  return isServer ? url : undefined
+}
+
+function parseOrigin(text: string): Parsed {
+  if (text === publicOrigins) return ok(text)
+  if (text.includes('@')) return refuse({ detail: 'an origin cannot contain credentials' })
+  const origin = serverUrl(text)?.origin
+  if (origin && !origin.includes('*') && shaped(originName, origin).ok) return ok(origin)
+  return refuse({
+    detail:
+      'expected "public" or an origin without a path or wildcard, such as ' +
+      `"http://store.example:9000", got ${fields.describe(text)}`,
+  })
+}
+
+function parseNetwork(text: string): Parsed {
+  const [, address = '', bits] = /^([^/%]+)\/(\d{1,3})$/.exec(text) ?? []
+  const family = isIP(address)
+  if (family !== 0 && Number(bits) <= (family === 4 ? 32 : 128)) return ok(text)
+  return refuse({
+    detail: `expected a network such as "192.0.2.0/24", got ${fields.describe(text)}`,
+  })
+}
+
+const proxyUrl = 'a URL such as "http://proxy.example:3128"'
+
+/** The error omits the value, because it may contain a password. */
+const proxyField: fields.Field<string> = v.pipe(
+  v.custom<string>(
+    (input) =>
+      input === '' || (typeof input === 'string' && serverUrl(input)?.protocol === 'http:'),
+    `expected ${proxyUrl}`,
+  ),
+  v.metadata({ takes: proxyUrl }),
+)
+
+export const datasetSchema = v.strictObject({
+  path: requiredKey(
+    'Directory of the data set. It must be available under this path on all compute nodes, and ' +
+      'readable by the accounts that run tasks.',
+    fields.absolutePath(),
+    { example: '"/db/genomes"' },
+  ),
+  version: optionalKey(
+    'Version to advertise, for requirements such as datasets["genomes"] >= "2026".',
+    fields.text('a version of at most 64 letters, digits and . _ + -', /^[\w.+-]{1,64}$/),
+    { otherwise: 'none', example: '"2026.09"' },
+  ),
+  homes: key(
+    'Sites whose jobs may request the data set. To restrict local jobs too, omit this site. ' +
+      'File permissions must prevent access by other jobs that run without a sandbox.',
+    fields.siteNames(),
+    [],
+    { otherwise: 'all sites' },
+  ),
+})
+
+export const dataSections = {
+  data: v.object({
+    from: key(
+      'Origins that this site contacts to download inputs and images and to upload outputs. ' +
+        '"public" is HTTPS on port 443 at public addresses. Any other entry is one exact origin, ' +
+        'such as "http://store.example:9000". The list is advertised to other sites. ' +
+        '\'gridnode init\' sets it to ["public"].',
+      fields.lines('origins', parseOrigin),
+      [],
+    ),
+    never: key(
+      'Networks that "public" excludes, such as "192.0.2.0/24". List the local networks that ' +
+        'have public addresses.',
+      fields.lines('networks', parseNetwork),
+      [],
+    ),
+    proxy: key(
+      'Outgoing HTTP proxy for these transfers. The URL may contain a user and a password, and ' +
+        'is never logged or advertised. The keys from and never still apply.',
+      proxyField,
+      '',
+    ),
+    cache_max: optionalKey(
+      'Maximum disk space for cached inputs and images, in cache/ below staging.jobs.',
+      fields.bytes({ min: 2 ** 20, max: 2 ** 50 }),
+      { otherwise: 'a quarter of the file system of staging.jobs', example: '"500GiB"' },
+    ),
+    images: key(
+      'Runtime for jobs with a container image. "auto" selects bubblewrap if tasks already run ' +
+        'in it and the programs that unpack images are installed. Only "apptainer" supports ' +
+        'images for GPU jobs.',
+      fields.word('auto', 'bubblewrap', 'apptainer', 'none'),
+      'auto',
+    ),
+  }),
+  dataset: requiredKey(
+    'Data sets: local directories that jobs can request with --in data:NAME, each defined in a ' +
+      '[dataset.NAME] section. Only names and versions are advertised.',
+    fields.tableOf(
+      'data sets',
+      {
+        expected: 'a name of letters, digits and . _ - that starts with a letter or digit',
+        ok: (name) => shaped(datasetName, name).ok,
+        max: datasetsMax,
+      },
+      fields.section('dataset.NAME', datasetSchema),
+    ),
+  ),
+}
+
+type DataRead = {
+  readonly [K in keyof typeof dataSections]: v.InferOutput<(typeof dataSections)[K]>
+}
+
+export function buildData({ data, dataset }: DataRead): DataConfig {
+  return {
+    from: [...new Set(data.from)],
+    never: data.never,
+    proxy: data.proxy === '' ? undefined : data.proxy,
+    cacheBytesMax: data.cache_max,
+    images: data.images,
+    datasets: new Map(
+      dataset.map(([name, { path, version = '', homes }]) => [name, { path, version, homes }]),
+    ),
+  }
+}
+
+/** Returns the part of the config that the state machine needs, without paths or credentials. */
+export function dataRulesOf({ from, datasets }: DataConfig): DataRules {
+  return {
+    from,
+    datasets: [...datasets].map(([name, { version, homes }]) => ({ name, version, homes })),
+  }
+}
+
+/** Yields the errors that the schemas of individual keys cannot detect. */
+export function* dataIssues(read: DataRead): Iterable<readonly [readonly string[], string]> {
+  const rules = dataRulesOf(buildData(read))
+  if (rules.from.length > originsMax) {
+    yield [['data', 'from'], `expected at most ${originsMax} origins, got ${rules.from.length}`]
+  }
+  const largest = offeredData(rules, { cacheBytesMax: 2 ** 50, images: 'gpu', missingDatasets: [] })
+  const size = Buffer.byteLength(encode(unshape(largest)))
+  if (size <= offeredDataBytesMax) return
+  yield [
+    read.dataset.length > 0 ? ['dataset'] : ['data', 'from'],
+    `the origins and data sets take ${formatBytes(size)} in an offer, but the limit is ` +
+      `${formatBytes(offeredDataBytesMax)}; use fewer or shorter names`,
+  ]
+}

@@ -1,0 +1,34 @@
+// Handles the data of a job at its host: ends a tranche whose sources cannot be fetched.
+
+import { rangesHave, rangesValues } from '../../base/ranges.ts'
+import { otherSourceFailed, sourceRefusal } from '../../rules/jobs/data/source-failure.ts'
+import type { EventOf } from '../model/events.ts'
+import { count, type Turn } from '../model/turn.ts'
+import { endTask } from './records.ts'
+import { finishUnstarted } from './tranches.ts'
+
+/**
+ * [DATA-6] Returns the entire tranche to the home. Only the tasks that need a failed source report
+ * its message. The `void` contains no path, because ledgers are public.
+ */
+export function onSourcesFailed(turn: Turn, event: EventOf<'trancheSourcesFailed'>): void {
+  const tranche = turn.view.get('hostTranches', event.tranche)
+  if (tranche?.phase !== 'staging') return
+  count(turn, 'sources_failed')
+  const messages = new Map(event.failures.toReversed().map(({ task, detail }) => [task, detail]))
+  const isAnyAffected = event.failures.some(
+    ({ task }) => task === undefined || rangesHave(tranche.tasks, task),
+  )
+  // A failure that no task is blamed for would be retried forever.
+  if (!isAnyAffected) return finishUnstarted(turn, tranche, 'the inputs could not be fetched')
+  for (const task of rangesValues(tranche.tasks)) {
+    const message = messages.get(undefined) ?? messages.get(task)
+    if (message === undefined) continue
+    endTask(turn, tranche.id, task, {
+      how: 'refused',
+      detail: sourceRefusal(message),
+      state: 'ended',
+    })
+  }
+  finishUnstarted(turn, tranche, otherSourceFailed)
+}

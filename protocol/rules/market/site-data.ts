@@ -1,0 +1,69 @@
+// Defines what a site offers for the data of jobs: the origins that it contacts, its data sets, its
+// cache and its support for images [DATA-3].
+//
+// Invariant: an offer contains no path, excluded network, proxy or list of permitted homes.
+
+import type { SiteName } from '../../base/ids.ts'
+import { integer, list, openRecord, optional, text, type Shaped } from '../../base/shape.ts'
+import { datasetName } from '../jobs/data/data-list.ts'
+import { datasetsMax, originsMax } from '../jobs/data/job-data.ts'
+import type { Ability } from '../jobs/needs.ts'
+
+/** The entry of `from` that permits HTTPS on port 443 at public addresses. */
+export const publicOrigins = 'public'
+export const offeredDataBytesMax = 3 * 1024
+
+export const offeredDataShape = openRecord({
+  /** `public`, or exact origins. */
+  from: list(text({ bytesMax: 256, pattern: /^[!-~]+$/ }), { max: originsMax }),
+  datasets: list(
+    openRecord({ name: datasetName, version: text({ bytesMax: 64, pattern: /^[ -~]*$/ }) }),
+    { max: datasetsMax },
+  ),
+  cache_bytes: integer({ min: 0, max: Number.MAX_SAFE_INTEGER }),
+  /** 1 if a task with GPUs can have an image. */
+  gpu_images: optional(integer({ min: 0, max: 1 })),
+})
+export type OfferedData = Shaped<typeof offeredDataShape>
+
+/** The configured origins and data sets. */
+export interface DataRules {
+  readonly from: readonly string[]
+  readonly datasets: readonly {
+    readonly name: string
+    readonly version: string
+    /** Empty means all sites. */
+    readonly homes: readonly SiteName[]
+  }[]
+}
+
+/** The state of the cache, the image runtime and the data sets, as the daemon observes it. */
+export interface DataCapacity {
+  readonly cacheBytesMax: number
+  /** [DATA-12] Everything that was used after this time is still in the cache and the spool. */
+  readonly keptSinceEpochMs?: number
+  /** The tasks that can have an image: none, those without GPUs, or all. */
+  readonly images: 'none' | 'cpu' | 'gpu'
+  /** Configured data sets whose directories are missing. They are not offered. */
+  readonly missingDatasets: readonly string[]
+  /** The container programs that tasks can run themselves, with their versions. */
+  readonly programs?: readonly { readonly name: string; readonly version: string }[]
+  /** Messages for the operator about missing programs and paths. */
+  readonly problems?: readonly string[]
+}
+
+export function offeredData(rules: DataRules | undefined, capacity: DataCapacity): OfferedData {
+  return {
+    from: rules?.from ?? [],
+    datasets: (rules?.datasets ?? [])
+      .filter(({ name }) => !capacity.missingDatasets.includes(name))
+      .map(({ name, version }) => ({ name, version })),
+    cache_bytes: capacity.cacheBytesMax,
+    ...(capacity.images === 'gpu' && { gpu_images: 1 }),
+  }
+}
+
+export function dataAbilities(capacity: DataCapacity | undefined): readonly Ability[] {
+  if (!capacity) return []
+  return capacity.images === 'none' ? ['data'] : ['data', 'image']
+}
