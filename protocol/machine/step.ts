@@ -41,6 +41,7 @@ import { onGuestsEndRequested } from './host/guests.ts'
 import { onHeartbeatAck, onHomeUp } from './host/heartbeat.ts'
 import { onSourcesFailed } from './host/job-data.ts'
 import { reportMarked } from './host/reports.ts'
+import { onStagingProgressed } from './host/staging-progress.ts'
 import { onCommandDone, onCommandFailed, onControl } from './host/task-control.ts'
 import { onTaskCollected, onTaskCollectFailed, onTasksObserved } from './host/tasks.ts'
 import {
@@ -208,6 +209,8 @@ function route(turn: Turn, event: Event): void {
       return peers.onCreditRequested(turn, event)
     case 'operatorRequested':
       return onOperatorRequest(turn, event)
+    case 'trancheStagingProgressed':
+      return onStagingProgressed(turn, event)
     case 'trancheStaged':
       return onStaged(turn, event)
     case 'trancheStagingFailed':

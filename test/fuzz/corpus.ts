@@ -137,7 +137,7 @@ function record(): Corpus {
     for (const site of sites) moments.push(momentOf(site, world.nowMs))
   }
   for (const message of rareMessages(last)) {
-    keep(message.kind, encodeMessage(message), last[0]!.name)
+    keep(`rare ${message.kind}`, encodeMessage(message), last[0]!.name)
   }
   return sorted(
     [...messages.values()].flatMap((set) => [...set]),
@@ -161,7 +161,13 @@ function rareMessages(sites: readonly Site[]): Message[] {
   const [one, two] = sites as [Site, Site]
   const notes = entriesOf(one).slice(-8)
   const [tranche = 'ab'.repeat(8)] = [...view(one).entries('homeTranches')].map(([id]) => id)
+  const transfer = { bytes_done: 2 ** 25, bytes_total: 2 ** 26, ms: 900 }
+  const staged = { home: transfer, urls: transfer, unpacking: 1 }
   return [
+    {
+      kind: 'reports',
+      reports: [{ tranche: tranche as never, revision: 3, phase: 'staging', tasks: [], staged }],
+    },
     { kind: 'history_wanted', issued_e: 1, issued: 0, received_e: 1, received: 2, cursor: '' },
     {
       kind: 'history',

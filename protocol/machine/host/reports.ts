@@ -31,7 +31,9 @@ export function reportOf(turn: Turn, tranche: HostTranche): Report {
       : tranche.phase === 'claimed' || tranche.phase === 'settled'
         ? 'settling'
         : tranche.phase
-  return { tranche: tranche.id, revision: tranche.revision, phase, tasks }
+  const { id, revision, staged, ackedRevision } = tranche
+  const isNew = staged !== undefined && staged.revision > ackedRevision
+  return { tranche: id, revision, phase, tasks, ...(isNew && { staged: staged.progress }) }
 }
 
 /** Runs at the end of a step and sends each home its reports in batches. */

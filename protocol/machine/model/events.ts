@@ -12,6 +12,8 @@ import type { JobRequest } from '../../rules/jobs/request.ts'
 import type { Unreturned } from '../../rules/jobs/unreturned.ts'
 import type { FederationPolicy, GrantFields } from '../../rules/ledger/statement.ts'
 import type { InputTree } from '../../rules/market/contract.ts'
+import type { JobPieces, Piece } from '../../rules/market/locality/pieces.ts'
+import type { Staged } from '../../rules/market/locality/staged.ts'
 import type { StoredOffer } from '../../rules/market/offer.ts'
 import type { ConstrainedJob } from './current-job.ts'
 import type { EvidenceSearch, Included } from './effects.ts'
@@ -113,9 +115,15 @@ export type Event = { readonly at: number } & (
       readonly alter?: JobRequest
       /** The owner's defaults for all jobs; `alter` overrides them. */
       readonly usual?: NoticeConstraints
+      readonly pieces?: JobPieces
     }
   /** Requests a quote for a job. Its document is validated but unsigned. */
-  | { readonly kind: 'quoteRequested'; readonly request: string; readonly document: ConstrainedJob }
+  | {
+      readonly kind: 'quoteRequested'
+      readonly request: string
+      readonly document: ConstrainedJob
+      readonly pieces?: JobPieces
+    }
   /** Requests an estimate from the cached offers, without contacting any site. */
   | {
       readonly kind: 'estimateRequested'
@@ -230,6 +238,11 @@ export type Event = { readonly at: number } & (
       readonly request: string
       readonly asked: OperatorRequest
     }
+  | {
+      readonly kind: 'trancheStagingProgressed'
+      readonly tranche: TrancheId
+      readonly staged: Staged
+    }
   | { readonly kind: 'trancheStaged'; readonly tranche: TrancheId }
   | {
       readonly kind: 'trancheStagingFailed'
@@ -289,6 +302,7 @@ export type Event = { readonly at: number } & (
       readonly inputs: InputTree
       readonly past: Past
       readonly from: InheritedInputs['from']
+      readonly pieces?: JobPieces
     }
   | {
       readonly kind: 'inputsNotLaid'
@@ -304,6 +318,8 @@ export type Event = { readonly at: number } & (
       readonly job: JobId
       readonly task: number
       readonly tranche: TrancheId
+      /** The large outputs, which remain at the host [PLACE-1]. */
+      readonly pieces?: readonly Piece[]
     }
   | {
       readonly kind: 'resultFailed'

@@ -6,6 +6,7 @@ import type { Microcredits } from '../../base/units.ts'
 import type { TaskReport } from '../../rules/jobs/run.ts'
 import type { Announcement } from '../../rules/market/announce.ts'
 import type { ChosenAccount, InputTree, Ran } from '../../rules/market/contract.ts'
+import type { Staged } from '../../rules/market/locality/staged.ts'
 
 export interface HostContract {
   readonly id: ContractId
@@ -83,6 +84,8 @@ export interface HostTranche {
   readonly endedEpochMs: number
   readonly tries: number
   readonly detail: string
+  /** The latest staging progress, and the revision in which it was recorded. */
+  readonly staged?: { readonly progress: Staged; readonly revision: number }
   /** Set while the tranche is staged and waiting for guest cores. */
   readonly isStaged?: true
   /** Why its unstarted tasks were removed from the scheduler's queue and returned to the home. */

@@ -30,6 +30,7 @@ import { sentReportShape } from '../../rules/jobs/run.ts'
 import { evidenceBytesMax } from '../../rules/ledger/evidence.ts'
 import { renewalsMax } from '../../rules/ledger/membership.ts'
 import { trancheDocumentShape } from '../../rules/market/contract.ts'
+import { stagedShape } from '../../rules/market/locality/staged.ts'
 import { commandsOpenMax } from './control-records.ts'
 
 const note = text({ bytesMax: limits.statementBytes })
@@ -54,6 +55,8 @@ export const reportShape = openRecord({
   revision: count,
   phase: oneOf('waiting', 'staging', 'running', 'settling'),
   tasks: list(sentReportShape, { max: limits.tasksPerTranche }),
+  /** Present if the progress has changed since the last acknowledgment. */
+  staged: optional(stagedShape),
 })
 
 export const ackShape = openRecord({

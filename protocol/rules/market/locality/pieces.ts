@@ -47,7 +47,7 @@ export function piecesOf({
     if (entry.kind === 'source') {
       if (entry.task === undefined) sources.push(entry)
       else addToTask(entry.task, 'urls', entry.size_bytes)
-    } else if (entry.kind === 'local' && entry.task !== undefined) {
+    } else if (entry.kind === 'local') {
       const known = tasksByPath.get(entry.path)
       if (known) known.push(entry.task)
       else tasksByPath.set(entry.path, [entry.task])
