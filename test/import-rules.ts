@@ -99,6 +99,8 @@ const lazyForCli = [
   'node/console/offline.ts',
   'node/site/restore.ts',
   'node/console/page-build.ts',
+  'node/data/s3.ts',
+  'node/data/registry.ts',
 ]
 
 /** Returns the import violations of one file, each with its line number. */

@@ -4,6 +4,7 @@
 import type { NodeInfo, SubmitResponse } from '../../node/http/api/jobs.ts'
 import { toHex } from '../../protocol/base/crypto.ts'
 import type { Sid, SiteName } from '../../protocol/base/ids.ts'
+import { secretsBytesMax, type Secret } from '../../protocol/rules/jobs/data/secrets.ts'
 import { jobIdOf } from '../../protocol/rules/jobs/job.ts'
 import { signRequest, type JobChange } from '../../protocol/rules/jobs/request.ts'
 import { beginText } from '../../protocol/scripts/explain-rows.ts'
@@ -48,6 +49,8 @@ interface Posted {
   readonly sid: Sid
   readonly user: User
   readonly constraints: JobChange | undefined
+  /** [DATA-8] They are sent beside the job, and are not signed. */
+  readonly secrets?: readonly Secret[] | undefined
   /** Suppresses the note about options that this site ignores. Warnings are always printed. */
   readonly isSilent?: boolean
 }
@@ -67,10 +70,15 @@ export async function postJob(context: Context, posted: Posted): Promise<SubmitR
 
 async function post(
   context: Context,
-  { note, sid, user, constraints, isSilent = false }: Posted,
+  { note, sid, user, constraints, secrets = [], isSilent = false }: Posted,
 ): Promise<SubmitResponse> {
   const client = context.client()
-  if (!constraints) return client.post<SubmitResponse>('/v1/jobs', note)
+  if (JSON.stringify(secrets).length > secretsBytesMax) {
+    throw usageFailure("the job's tokens and URL queries exceed 1 MiB in total")
+  }
+  const extra = secrets.length > 0 ? { secrets } : undefined
+  const plain = extra ? { job: note, ...extra } : note
+  if (!constraints) return client.post<SubmitResponse>('/v1/jobs', plain)
   const info = await client.get<NodeInfo>('/v1/info')
   const site = info.site as SiteName
   const supported =
@@ -82,7 +90,7 @@ async function post(
       'note: this site does not send notifications; use gridnode status to check the job\n',
     )
   }
-  if (Object.keys(supported).length === 0) return client.post<SubmitResponse>('/v1/jobs', note)
+  if (Object.keys(supported).length === 0) return client.post<SubmitResponse>('/v1/jobs', plain)
   const alter = signRequest(
     {
       verb: 'alter',
@@ -97,7 +105,7 @@ async function post(
     },
     user.signer,
   )
-  return client.post<SubmitResponse>('/v1/jobs', { job: note, alter })
+  return client.post<SubmitResponse>('/v1/jobs', { job: note, alter, ...extra })
 }
 
 function withoutNotifications({ notify: _, notify_to: __, ...others }: JobChange): JobChange {

@@ -53,6 +53,8 @@ export interface HttpResponse {
   readonly headers: Readonly<Record<string, string | undefined>>
   /** The caller must consume or destroy it. */
   readonly body: Readable
+  /** The origins to which the request was redirected. */
+  readonly redirectOrigins?: readonly string[]
 }
 
 export interface HttpClient {

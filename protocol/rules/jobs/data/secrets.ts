@@ -6,6 +6,8 @@ import { secretName } from './data-list.ts'
 import { originName } from './job-data.ts'
 
 export const secretsMax = 256
+/** The limit for all secrets of a job, as JSON. */
+export const secretsBytesMax = 1024 * 1024
 
 const value = text({ bytesMax: 16_384, pattern: /^[ -~]+$/ })
 /** A secret is used only for URLs of its origin. */
@@ -23,12 +25,15 @@ export const secretShape = union('kind', {
     session_token: optional(value),
     region: text({ bytesMax: 64 }),
   }),
-  /** Access to a repository of a registry. Without credentials, the pull token is anonymous. */
+  /** The login for a repository of a private registry. Public images need no secret. */
   registry: record({
     ...common,
     repository: text({ bytesMax: 256 }),
-    username: optional(value),
-    password: optional(value),
+    username: value,
+    password: value,
+    /** The URL of the token service. Absent: the user has agreed that hosts receive the login. */
+    realm: optional(text({ bytesMax: 4_096, pattern: /^https?:\/\/[^/?#@\s]+([/?]\S*)?$/ })),
+    service: optional(value),
   }),
 })
 export type Secret = Shaped<typeof secretShape>
