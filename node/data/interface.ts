@@ -34,6 +34,10 @@ export interface AddressPolicy {
   readonly never: readonly string[]
   /** The URL of an outgoing HTTP proxy. */
   readonly proxy?: string | undefined
+  /** Exact origins of `from` that are reached without the proxy. */
+  readonly noProxy?: readonly string[] | undefined
+  /** Passes a name that this machine cannot resolve to the proxy, which must then guard it. */
+  readonly proxyResolves?: boolean | undefined
 }
 
 export interface HttpRequest {
@@ -85,9 +89,15 @@ export interface CacheRequest {
   /** The space to reserve. For a directory this is a limit, and the actual size is recorded. */
   readonly sizeBytes: number
   /** The tranche that uses the entry. It is not evicted before `release`, even after a restart. */
-  readonly owner: string
+  readonly owner?: string | undefined
+  /**
+   * Identifies what `fill` reads, such as a URL. If a shared call fails with a `DataError`, callers
+   * with the same key get that error. The other callers continue with their own `fill`.
+   */
+  readonly fillKey?: string
   /**
    * Creates the file or directory at `path`, which may hold the state of an interrupted attempt.
+   * Scratch files may be created beside `path`; the cache removes them.
    * Concurrent requests for one name share one call, which is aborted when the last caller aborts.
    */
   fill(path: string, signal: AbortSignal, onBytes: (bytesDone: number) => void): Promise<void>
@@ -106,6 +116,11 @@ export interface DataCache {
   release(owner: string): Promise<void>
   /** Everything that was used after this time is still in the cache. */
   keptSinceEpochMs(): number
-  usage(): { readonly bytes: number; readonly bytesMax: number }
+  /** `bytesInUse` is the part of `bytes` that cannot be evicted now. */
+  usage(): { readonly bytes: number; readonly bytesInUse: number; readonly bytesMax: number }
+  /** Lists the owners that have not been released, including those of earlier runs. */
+  owners(): readonly string[]
+  /** Evicts entries until the limit is met, and removes old partial entries. */
+  trim(): Promise<void>
   close(): Promise<void>
 }

@@ -1,0 +1,274 @@
+// The data cache of a host: files and unpacked images that tranches share [DATA-11] [DATA-12].
+//
+// Invariants: an entry appears by rename, after its fill has succeeded. At most one fill per name is
+// active, and its space is reserved. An entry that has an owner or a waiting caller is not evicted.
+
+import { appendFile, mkdir, rm } from 'node:fs/promises'
+import { join, resolve as resolvePath } from 'node:path'
+import { assert } from '../../protocol/base/assert.ts'
+import { clock } from '../system/clock.ts'
+import type { Counters } from '../system/counters.ts'
+import { codeOf, messageOf } from '../system/failure.ts'
+import type { Logger } from '../system/logger.ts'
+import * as disk from './cache-directory.ts'
+import { createCacheIndex } from './cache-index.ts'
+import { DataError, type CacheRequest, type DataCache } from './interface.ts'
+
+export interface DataCacheOptions {
+  readonly directory: string
+  /** Returns the current limit. The default is a quarter of the disk. */
+  readonly bytesMax: () => number | undefined
+  readonly counters: Pick<Counters, 'add'>
+  readonly logger: Pick<Logger, 'warn'>
+}
+
+/** A call of `fill` that concurrent requests share. */
+interface Fill {
+  readonly request: CacheRequest
+  readonly controller: AbortController
+  readonly waiters: Set<CacheRequest>
+  readonly done: Promise<void>
+}
+
+const partialLifetimeMs = 24 * 3_600_000
+const trimEveryMs = 600_000
+
+export async function openDataCache(options: DataCacheOptions): Promise<DataCache> {
+  const { counters, logger } = options
+  const directory = resolvePath(options.directory)
+  const warn = (error: unknown): void =>
+    logger.warn('cannot update the data cache', { directory, error: messageOf(error) })
+  const defaultBytesMax = Math.floor((await disk.diskBytes(directory)) / 4)
+  const bytesMax = (): number => options.bytesMax() ?? defaultBytesMax
+  const stored = await disk.readCache(directory, clock.now())
+  const index = createCacheIndex()
+  /** Interrupted fills, which a later request may resume. They are evicted first. */
+  const partials = createCacheIndex()
+  const owners = new Map<string, { names: Set<string>; saved: Promise<void> }>()
+  const fills = new Map<string, Fill>()
+  /** Deletions in progress by entry name. A new fill of that name waits for them. */
+  const deletions = new Map<string, Promise<unknown>>()
+  let reservedBytes = 0
+  let keptSinceEpochMs = stored?.keptSinceEpochMs ?? 0
+  /** Serializes the writes to the files of owners and to `kept-since`. */
+  let journal = Promise.resolve()
+  let isClosed = false
+
+  const byUse = (a: disk.StoredEntry, b: disk.StoredEntry): number => a.usedEpochMs - b.usedEpochMs
+  for (const [owner, names] of stored?.owners ?? []) {
+    owners.set(owner, { names: new Set(names), saved: journal })
+    for (const name of new Set(names)) index.pin(name)
+  }
+  for (const entry of stored?.entries.toSorted(byUse) ?? []) index.add(entry)
+  for (const entry of stored?.partials.toSorted(byUse) ?? []) partials.add(entry)
+  const emptied = stored && disk.emptyTrash(directory).catch(warn)
+  const timer = clock.every(trimEveryMs, () => void trim().catch(warn))
+
+  const usedBytes = (): number => index.bytes() + partials.bytes() + reservedBytes
+
+  function record(write: () => Promise<void>): Promise<void> {
+    const written = journal.then(write)
+    journal = written.catch(warn)
+    return written
+  }
+
+  async function discard(entries: readonly disk.StoredEntry[]): Promise<void> {
+    if (entries.length === 0) return
+    const earlier = Promise.all(entries.flatMap(({ name }) => deletions.get(name) ?? []))
+    const deleted = earlier.then(() =>
+      disk.inGroups(entries, ({ path }) => disk.discard(directory, path).catch(warn)),
+    )
+    for (const { name } of entries) deletions.set(name, deleted)
+    await deleted
+    for (const { name } of entries) if (deletions.get(name) === deleted) deletions.delete(name)
+  }
+
+  /** Deletes `bytes` of unused data, or all of it if there is less. */
+  async function evict(bytes: number): Promise<void> {
+    const targetBytes = usedBytes() - bytes
+    const abandoned = partials.evict(bytes)
+    const victims = index.evict(usedBytes() - targetBytes)
+    for (const { usedEpochMs } of victims) keptSinceEpochMs = Math.max(keptSinceEpochMs, usedEpochMs)
+    if (victims.length > 0) {
+      counters.add('cache_evictions', victims.length)
+      record(() => disk.writeKeptSince(directory, keptSinceEpochMs)).catch(() => {})
+    }
+    await discard([...abandoned, ...victims])
+  }
+
+  async function trim(): Promise<void> {
+    const all = partials.evict(Infinity)
+    const isOld = ({ usedEpochMs }: disk.StoredEntry): boolean =>
+      usedEpochMs < clock.now() - partialLifetimeMs
+    for (const partial of all) if (!isOld(partial)) partials.add(partial)
+    await Promise.all([discard(all.filter(isOld)), evict(usedBytes() - bytesMax())])
+  }
+
+  function cacheFull(message: string): DataError {
+    counters.add('cache_full')
+    return new DataError('cache_full', message)
+  }
+
+  /** Creates the directory of a fill, and the cache itself if it is new or was deleted. */
+  async function createPartial(path: string): Promise<void> {
+    const create = (): Promise<unknown> =>
+      mkdir(path, { mode: 0o700 }).catch((error: unknown) => {
+        if (codeOf(error) !== 'EEXIST') throw error
+      })
+    if (keptSinceEpochMs > 0 && (await create().then(() => true, () => false))) return
+    await record(async () => {
+      await disk.prepareCache(directory, clock.now() - 1)
+      keptSinceEpochMs = Math.max(keptSinceEpochMs, await disk.readKeptSince(directory, clock.now()))
+    })
+    await create()
+  }
+
+  async function fillEntry(
+    request: CacheRequest,
+    signal: AbortSignal,
+    onBytes: (bytesDone: number) => void,
+  ): Promise<void> {
+    const { name, sizeBytes } = request
+    const freeBytes = Math.max(0, bytesMax() - index.pinnedBytes() - reservedBytes)
+    if (sizeBytes > freeBytes) {
+      throw cacheFull(`needs ${sizeBytes} bytes of the data cache, but only ${freeBytes} are available`)
+    }
+    const resumed = partials.get(name)
+    if (resumed) partials.delete(resumed)
+    const path = disk.partialDirectory(directory, name)
+    const partial = { name, path, bytes: sizeBytes, modifiedEpochMs: 0, usedEpochMs: 0 }
+    let isResumable = false
+    reservedBytes += sizeBytes
+    try {
+      await Promise.all([deletions.get(name), evict(usedBytes() - bytesMax())])
+      await createPartial(path)
+      const content = join(path, 'content')
+      await request.fill(content, signal, onBytes)
+      const limits = { name, bytesMax: sizeBytes, nowEpochMs: clock.now() }
+      const entry = await disk.publish(directory, content, limits)
+      if (!entry) throw cacheFull(`exceeds the ${sizeBytes} bytes reserved in the data cache`)
+      index.add(entry)
+    } catch (error) {
+      isResumable = signal.aborted || codeOf(error) === 'unavailable'
+      if (codeOf(error) !== 'ENOSPC' && codeOf(error) !== 'EDQUOT') throw error
+      // Other data has filled the disk. Eviction lets the next attempt succeed.
+      await evict(sizeBytes)
+      throw cacheFull('the disk of the data cache is full')
+    } finally {
+      reservedBytes -= sizeBytes
+      if (isResumable) partials.add({ ...partial, usedEpochMs: clock.now() })
+      else await disk.removeTree(path).catch(warn)
+    }
+  }
+
+  function startFill(request: CacheRequest): Fill {
+    const [controller, waiters] = [new AbortController(), new Set<CacheRequest>()]
+    const onBytes = (bytesDone: number): void => {
+      for (const waiter of waiters) waiter.onBytes?.(bytesDone)
+    }
+    counters.add('cache_misses')
+    const done = fillEntry(request, controller.signal, onBytes).finally(() => {
+      fills.delete(request.name)
+    })
+    const fill = { request, controller, waiters, done }
+    fills.set(request.name, fill)
+    return fill
+  }
+
+  /** Waits for a fill. Returns without an entry if the caller should try its own fill. */
+  async function waitFor(fill: Fill, request: CacheRequest): Promise<void> {
+    const { signal, fillKey } = request
+    let abort = (): void => {}
+    fill.waiters.add(request)
+    try {
+      await new Promise<void>((resolve, reject) => {
+        signal.addEventListener('abort', (abort = () => reject(signal.reason)))
+        fill.done.then(resolve, reject)
+      })
+    } catch (error) {
+      signal.throwIfAborted()
+      const isSameSource = fillKey !== undefined && fillKey === fill.request.fillKey
+      // The tickets of a tranche that has ended say nothing about this request.
+      const isShared = isSameSource && error instanceof DataError && !fill.request.signal.aborted
+      if (fill.request === request || isShared) throw error
+    } finally {
+      signal.removeEventListener('abort', abort)
+      fill.waiters.delete(request)
+      if (fill.waiters.size === 0) fill.controller.abort()
+    }
+  }
+
+  function addOwner(owner: string, name: string): Promise<void> {
+    const known = owners.get(owner)
+    if (known?.names.has(name)) return known.saved
+    const state = known ?? { names: new Set<string>(), saved: journal }
+    owners.set(owner, state)
+    state.names.add(name)
+    index.pin(name)
+    // Each line starts with its separator, so that an incomplete line does not damage the next one.
+    const text = `${known ? '' : JSON.stringify(owner)}\n${name}`
+    const path = disk.ownerPath(directory, owner)
+    return (state.saved = record(() => appendFile(path, text, { mode: 0o600 })))
+  }
+
+  function markUsed(entry: disk.StoredEntry): Promise<boolean> {
+    entry.usedEpochMs = clock.now()
+    return disk.touch(entry)
+  }
+
+  return {
+    async acquire(request) {
+      const { name, owner, signal } = request
+      assert(/^[0-9a-f]{64}$/.test(name), 'a cache name must have 64 hexadecimal digits')
+      let isHit = true
+      index.pin(name)
+      try {
+        for (;;) {
+          signal.throwIfAborted()
+          if (isClosed) throw new DataError('unavailable', 'the data cache is closed')
+          const entry = index.get(name)
+          if (!entry) {
+            isHit = false
+            await waitFor(fills.get(name) ?? startFill(request), request)
+          } else if (await markUsed(entry)) {
+            // An aborted tranche may already have been released.
+            signal.throwIfAborted()
+            if (owner !== undefined) await addOwner(owner, name)
+            if (isHit) counters.add('cache_hits')
+            if (isHit) counters.add('cache_hit_bytes', entry.bytes)
+            return { path: entry.path, isHit }
+          } else {
+            index.delete(entry)
+          }
+        }
+      } finally {
+        index.unpin(name)
+      }
+    },
+    async release(owner) {
+      const names = [...(owners.get(owner)?.names ?? [])]
+      if (!owners.delete(owner)) return
+      const entries = names.flatMap((name) => index.get(name) ?? [])
+      for (const entry of entries) entry.usedEpochMs = clock.now()
+      for (const name of names) index.unpin(name)
+      await record(() => rm(disk.ownerPath(directory, owner), { force: true }))
+      await disk.inGroups(entries, disk.touch)
+      await evict(usedBytes() - bytesMax())
+    },
+    owners: () => [...owners.keys()],
+    trim,
+    keptSinceEpochMs: () => keptSinceEpochMs,
+    usage: () => ({
+      bytes: usedBytes(),
+      bytesInUse: index.pinnedBytes() + reservedBytes,
+      bytesMax: bytesMax(),
+    }),
+    async close() {
+      isClosed = true
+      timer.stop()
+      for (const { controller } of fills.values()) controller.abort()
+      await Promise.allSettled([...fills.values()].map(({ done }) => done))
+      await Promise.all([emptied, journal, ...deletions.values()])
+    },
+  }
+}

@@ -1,0 +1,47 @@
+// Derives the names of the entries in a host's data cache [DATA-10]. Jobs that derive the same name
+// share the entry, so a name includes everything that decides who may read the content.
+
+import { sha256Hex } from '../../../base/crypto.ts'
+import type { Source } from './data-list.ts'
+
+export interface CacheScope {
+  /** The public key of the job's owner. */
+  readonly ownerKey: string
+  /** The host's `data.from`. */
+  readonly from: readonly string[]
+}
+
+/**
+ * Only anonymous files from public servers are shared by checksum alone. The name of a file from an
+ * origin that the host lists includes that origin, so that a job cannot obtain the file through a
+ * public URL and its checksum, even after the origin is removed from the config.
+ */
+export function sourceCacheName(source: Source, { ownerKey, from }: CacheScope): string {
+  const reader = source.secret === undefined ? '' : ownerKey
+  const { url, sha256, size_bytes: sizeBytes } = source
+  if (sha256 === undefined) {
+    const pins = [source.etag ?? '', source.last_modified ?? '']
+    return nameOf(['url', reader, url, ...pins, source.offset ?? 'all', sizeBytes])
+  }
+  const origin = url.split('/', 3).join('/')
+  const isPublic = /^https:\/\/[^:]+$/.test(origin) && !from.some((one) => isSame(one, origin))
+  return nameOf(['sha256', reader, isPublic ? '' : origin, sha256, sizeBytes])
+}
+
+/** Names a file that came from a home. `contentId` is any hash that determines its content. */
+export function localCacheName(contentId: string, ownerKey: string): string {
+  return nameOf(['local', ownerKey, contentId])
+}
+
+/** Names an unpacked image after the cache names of its parts, whose scope it thereby inherits. */
+export function imageCacheName(partNames: readonly string[]): string {
+  return nameOf(['image', ...partNames])
+}
+
+function isSame(listed: string, origin: string): boolean {
+  return listed.toLowerCase() === origin.toLowerCase()
+}
+
+function nameOf(parts: readonly (string | number)[]): string {
+  return sha256Hex(JSON.stringify(['gridnode/v1/cache', ...parts]))
+}
