@@ -45,6 +45,7 @@ const modules: readonly (readonly [module: string, mayImport: readonly string[]]
     [
       'protocol/base/crypto.ts',
       'node/system/entropy.ts',
+      'node/data/sha256.ts',
       'node/site/identity.ts',
       'cli/base/user-key.ts',
       'test/',
@@ -99,6 +100,7 @@ const lazyForCli = [
   'node/console/offline.ts',
   'node/site/restore.ts',
   'node/console/page-build.ts',
+  'node/data/client.ts',
   'node/data/s3.ts',
   'node/data/registry.ts',
 ]

@@ -31,7 +31,14 @@ export interface StoredCache {
   readonly keptSinceEpochMs: number
 }
 
-const modes = { '': 0o711, files: 0o700, images: 0o711, partial: 0o700, owners: 0o700, trash: 0o700 }
+const modes = {
+  '': 0o711,
+  files: 0o700,
+  images: 0o711,
+  partial: 0o700,
+  owners: 0o700,
+  trash: 0o700,
+}
 const concurrency = 32
 /** An inode and its directory entry take space even if the file is empty. */
 const inodeBytes = 512
@@ -65,7 +72,9 @@ export async function readCache(
   if (!(await fs.lstat(directory).catch(ignoring('ENOENT', 'ENOTDIR')))) return undefined
   await prepareCache(directory, nowEpochMs)
   const list = async <T>(part: string, read: (path: string, name: string) => Promise<T>) =>
-    inGroups(await fs.readdir(join(directory, part)), (name) => read(join(directory, part, name), name))
+    inGroups(await fs.readdir(join(directory, part)), (name) =>
+      read(join(directory, part, name), name),
+    )
   const readEntry = async (path: string, fileName: string): Promise<StoredEntry> => {
     const [name = '', bytes] = fileName.split('.')
     const { size, atimeMs, mtimeMs } = await fs.lstat(path)
@@ -187,7 +196,8 @@ async function walk(
   if (!stats.isDirectory()) return visitor.onFile(path)
   if ((stats.mode & 0o700) !== 0o700) await fs.chmod(path, (stats.mode & 0o777) | 0o700)
   const children = await fs.readdir(path, { withFileTypes: true, encoding: 'buffer' })
-  const pathOf = ({ name }: { name: Buffer }): Buffer => Buffer.concat([path, Buffer.from('/'), name])
+  const pathOf = ({ name }: { name: Buffer }): Buffer =>
+    Buffer.concat([path, Buffer.from('/'), name])
   await inGroups(
     children.filter((child) => !child.isDirectory()),
     (child) => visitor.onFile(pathOf(child)),

@@ -6,6 +6,7 @@
 import { appendFile, mkdir, rm } from 'node:fs/promises'
 import { join, resolve as resolvePath } from 'node:path'
 import { assert } from '../../protocol/base/assert.ts'
+import { formatBytes } from '../../protocol/base/units.ts'
 import { clock } from '../system/clock.ts'
 import type { Counters } from '../system/counters.ts'
 import { codeOf, messageOf } from '../system/failure.ts'
@@ -88,7 +89,8 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
     const targetBytes = usedBytes() - bytes
     const abandoned = partials.evict(bytes)
     const victims = index.evict(usedBytes() - targetBytes)
-    for (const { usedEpochMs } of victims) keptSinceEpochMs = Math.max(keptSinceEpochMs, usedEpochMs)
+    for (const { usedEpochMs } of victims)
+      keptSinceEpochMs = Math.max(keptSinceEpochMs, usedEpochMs)
     if (victims.length > 0) {
       counters.add('cache_evictions', victims.length)
       record(() => disk.writeKeptSince(directory, keptSinceEpochMs)).catch(() => {})
@@ -115,10 +117,20 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
       mkdir(path, { mode: 0o700 }).catch((error: unknown) => {
         if (codeOf(error) !== 'EEXIST') throw error
       })
-    if (keptSinceEpochMs > 0 && (await create().then(() => true, () => false))) return
+    if (
+      keptSinceEpochMs > 0 &&
+      (await create().then(
+        () => true,
+        () => false,
+      ))
+    )
+      return
     await record(async () => {
       await disk.prepareCache(directory, clock.now() - 1)
-      keptSinceEpochMs = Math.max(keptSinceEpochMs, await disk.readKeptSince(directory, clock.now()))
+      keptSinceEpochMs = Math.max(
+        keptSinceEpochMs,
+        await disk.readKeptSince(directory, clock.now()),
+      )
     })
     await create()
   }
@@ -131,7 +143,8 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
     const { name, sizeBytes } = request
     const freeBytes = Math.max(0, bytesMax() - index.pinnedBytes() - reservedBytes)
     if (sizeBytes > freeBytes) {
-      throw cacheFull(`needs ${sizeBytes} bytes of the data cache, but only ${freeBytes} are available`)
+      const [needed, free] = [sizeBytes, freeBytes].map(formatBytes)
+      throw cacheFull(`needs ${needed} in the data cache, but only ${free} is available`)
     }
     const resumed = partials.get(name)
     if (resumed) partials.delete(resumed)
@@ -146,7 +159,8 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
       await request.fill(content, signal, onBytes)
       const limits = { name, bytesMax: sizeBytes, nowEpochMs: clock.now() }
       const entry = await disk.publish(directory, content, limits)
-      if (!entry) throw cacheFull(`exceeds the ${sizeBytes} bytes reserved in the data cache`)
+      if (!entry)
+        throw cacheFull(`exceeds the ${formatBytes(sizeBytes)} reserved in the data cache`)
       index.add(entry)
     } catch (error) {
       isResumable = signal.aborted || codeOf(error) === 'unavailable'

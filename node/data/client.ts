@@ -23,7 +23,13 @@ import {
   type HttpRequest,
   type HttpResponse,
 } from './interface.ts'
-import { environmentProxy, parseProxy, proxyError, proxyHeaders, type Environment } from './proxy.ts'
+import {
+  environmentProxy,
+  parseProxy,
+  proxyError,
+  proxyHeaders,
+  type Environment,
+} from './proxy.ts'
 import { networkError } from './status.ts'
 
 export { statusError, statusText } from './status.ts'
@@ -104,7 +110,8 @@ export function openHttpClient(options: HttpClientOptions): HttpClient {
   return {
     async request(first) {
       let [request, url] = [first, URL.parse(first.url)]
-      for (let redirects = 0; redirects <= redirectsMax; redirects += 1) {
+      const redirectOrigins: string[] = []
+      while (redirectOrigins.length <= redirectsMax) {
         if (!url) throw new DataError('denied', 'the URL or the target of its redirect is invalid')
         const route = routeOf(url, options)
         const response = await send(route, request)
@@ -113,9 +120,11 @@ export function openHttpClient(options: HttpClientOptions): HttpClient {
           response.destroy()
           throw proxyError(status)
         }
-        if (!isRedirect(status, request) || !headers.location) return responseOf(response)
+        if (!isRedirect(status, request) || !headers.location)
+          return { ...responseOf(response), redirectOrigins }
         response.destroy()
         url = URL.parse(headers.location, url.href)
+        redirectOrigins.push(url?.origin ?? '')
         if (url?.origin !== route.url.origin) request = { ...request, secretHeaders: {} }
       }
       throw new DataError('denied', `more than ${redirectsMax} redirects`)

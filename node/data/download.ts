@@ -206,8 +206,13 @@ function extentOf({ status, headers }: HttpResponse, source: Source, range: Rang
   // Some servers send a range with the status 200.
   if (status === 200 && headers['content-range'] === undefined) {
     verifyTotal(headers['content-length'])
-    if (offset > skippedBytesMax) throw new DataError('denied', 'the server does not support ranges')
-    return { start: -offset, end: source.offset === undefined ? sizeBytes : Infinity, isEntireFile: true }
+    if (offset > skippedBytesMax)
+      throw new DataError('denied', 'the server does not support ranges')
+    return {
+      start: -offset,
+      end: source.offset === undefined ? sizeBytes : Infinity,
+      isEntireFile: true,
+    }
   }
   const [, first, last, total] =
     /^bytes (\d{1,16})-(\d{1,16})\/(\d{1,16}|\*)$/i.exec(headers['content-range'] ?? '') ?? []
@@ -274,10 +279,12 @@ async function* batchesOf(
     if (batch.bytes >= batchBytes) wake()
     if (batch.bytes >= 2 * batchBytes) body.pause()
   })
-  body.on('error', () => {}).once('close', () => {
-    isClosed = true
-    wake()
-  })
+  body
+    .on('error', () => {})
+    .once('close', () => {
+      isClosed = true
+      wake()
+    })
   const watchdog = clock.every(60_000, () => {
     if (recentBytes < bytesPerMinuteMin && !body.isPaused()) {
       body.destroy(new DataError('unavailable', 'the transfer is too slow'))

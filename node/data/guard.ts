@@ -104,5 +104,8 @@ function parseAddress(text: string): bigint | undefined {
   if (normal === undefined) return undefined
   const [head = [], tail = []] = normal.split('::').map((half) => half.split(':').filter(Boolean))
   const zeros = Array.from({ length: 8 - head.length - tail.length }, () => '0')
-  return [...head, ...zeros, ...tail].reduce((sum, group) => (sum << 16n) | BigInt(`0x${group}`), 0n)
+  return [...head, ...zeros, ...tail].reduce(
+    (sum, group) => (sum << 16n) | BigInt(`0x${group}`),
+    0n,
+  )
 }

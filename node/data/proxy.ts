@@ -21,9 +21,13 @@ export function parseProxy(text: string): URL {
 export function environmentProxy(url: URL, environment: Environment): URL | undefined {
   const read = (name: string): string => environment[name] ?? environment[name.toUpperCase()] ?? ''
   const proxy = read(url.protocol === 'https:' ? 'https_proxy' : 'http_proxy')
-  const exceptions = read('no_proxy').toLowerCase().split(/[\s,]+/)
+  const exceptions = read('no_proxy')
+    .toLowerCase()
+    .split(/[\s,]+/)
   // The loopback interface of the proxy is not that of this machine.
-  const isDirect = ['localhost', '127.0.0.0/8', '::1', ...exceptions].some((one) => matches(url, one))
+  const isDirect = ['localhost', '127.0.0.0/8', '::1', ...exceptions].some((one) =>
+    matches(url, one),
+  )
   return proxy === '' || isDirect ? undefined : parseProxy(proxy)
 }
 
