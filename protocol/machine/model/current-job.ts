@@ -5,13 +5,23 @@ import type { View } from '../../base/tables.ts'
 import type { Constraints } from '../../rules/jobs/constraints.ts'
 import type { JobDocument } from '../../rules/jobs/job.ts'
 import type { JobControl } from './control-records.ts'
+import { effectiveData } from './effective-data.ts'
 import type { CoreTables } from './tables.ts'
 
 /** A job with its owner's constraints, which only the home enforces. */
 export type ConstrainedJob = JobDocument & Constraints
 
-/** Returns the job's document with its owner's changes applied. */
+/** Returns the job's document with its owner's changes and its effective data applied. */
 export function documentNow(
+  view: Pick<View<CoreTables>, 'get'>,
+  job: string,
+): ConstrainedJob | undefined {
+  const document = alteredDocument(view, job)
+  const data = document && effectiveData(view, job, document)
+  return data && data !== document.data ? { ...document, data } : document
+}
+
+function alteredDocument(
   view: Pick<View<CoreTables>, 'get'>,
   job: string,
 ): ConstrainedJob | undefined {
