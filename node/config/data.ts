@@ -9,11 +9,11 @@ import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
 import { shaped, unshape } from '../../protocol/base/shape.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
 import { datasetName } from '../../protocol/rules/jobs/data/data-list.ts'
+import { publicOrigins } from '../../protocol/rules/jobs/data/data-needs.ts'
 import { datasetsMax, originName, originsMax } from '../../protocol/rules/jobs/data/job-data.ts'
 import {
   offeredData,
   offeredDataBytesMax,
-  publicOrigins,
   type DataRules,
 } from '../../protocol/rules/market/site-data.ts'
 import * as fields from './fields.ts'

@@ -55,6 +55,12 @@ export const priceSchema = v.strictObject({
     fields.integer({ min: 1, max: 65_536 }),
     { otherwise: 'any', example: '32' },
   ),
+  bytes_min: optionalKey(
+    'Restricts this price to jobs whose inputs, remote inputs and image, divided by the number ' +
+      'of tasks, have at least this size. Such sections take precedence over all others.',
+    fields.bytes({ min: 1, max: 2 ** 52 }),
+    { otherwise: 'any', example: '"10GiB"' },
+  ),
   walltime_max: optionalKey(
     'Restricts this price to tasks that request at most this walltime.',
     fields.seconds({ min: 1, max: yearSeconds }),
@@ -158,7 +164,10 @@ export function buildPrices({ price, tariff, ...zone }: Omit<PricesRead, 'schedu
     offset_minutes: offsetMinutes,
     ...(offsetChanges && { offset_changes: offsetChanges }),
     ...(timeZone !== undefined && { time_zone: timeZone }),
-    rows: price.map(([name, read]) => rowOf(name, read, tariff)),
+    // [PRICE-9] Offers list the rows with `bytes_min` separately, so their order cannot interleave.
+    rows: price
+      .map(([name, read]) => rowOf(name, read, tariff))
+      .toSorted((a, b) => Number(a.bytes_min === undefined) - Number(b.bytes_min === undefined)),
   }
 }
 
@@ -177,6 +186,7 @@ function rowOf(name: string, read: RowRead, tariff: PricesRead['tariff']): HostP
     ...(gpus !== undefined && { gpus: Number(gpus) }),
     ...(memory !== undefined && { memory_mib_min: Math.ceil(memory / mebibyte) }),
     ...(cores !== undefined && { cores_min: cores }),
+    ...(read.bytes_min !== undefined && { bytes_min: read.bytes_min }),
     ...(walltime !== undefined && { walltime_seconds_max: walltime }),
     ...(read.queue !== undefined && { queue: read.queue }),
     task: read.task ?? tariff.task,

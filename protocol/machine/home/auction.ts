@@ -266,7 +266,9 @@ function callByGossip(turn: Turn, key: string, auction: Auction): boolean {
   const { view, self, now } = turn
   const job = view.get('jobs', auction.job)
   if (auction.gossiped || job?.state.kind !== 'open') return false
-  if (documentOf(turn, job.id).place === 'home') return false
+  const { place, data } = documentOf(turn, job.id)
+  // [ANNOUNCE-13] Released sites treat a call with data requirements as malformed gossip.
+  if (place === 'home' || data) return false
   const others = [...view.entries('offers')].some(([site]) => site !== self.site)
   const kinds = Object.values(auction.entries).map((entry) => entry.kind)
   const unanswered =

@@ -175,7 +175,7 @@ function unsuitable(
     }))
   }
   const site = offerResources(candidate.offer)
-  const abilities = needsOf(document)?.abilities ?? []
+  const { abilities = [], data } = needsOf(document) ?? {}
   const missing = abilities.find((ability) => !site.abilities.includes(ability))
   if (missing === 'gpus' || missing === 'nodes') {
     const sizes = { ...site, gpusTotal: 0, nodesTotal: 1, walltimeSecondsMax: 0 }
@@ -183,7 +183,7 @@ function unsuitable(
       sizeObstacle(shortfallOf(missing, document, sizes), document, sites),
     )
   }
-  const needs = { abilities, gpus: 0, licences: [] }
+  const needs = { abilities, gpus: 0, licences: [], ...(data && { data }) }
   const able = checkResources({ cores: 0, memory_mib: 0, needs }, site)
   if (!able.ok) {
     return miss('ability', (sites) => ({
@@ -194,7 +194,11 @@ function unsuitable(
       advice:
         missing === 'seen_at'
           ? 'use gridnode submit, or ask the site to install bubblewrap'
-          : 'remove that request',
+          : missing === 'image'
+            ? 'ask a site to enable data.images, or run the job without --image'
+            : data && (missing === undefined || missing === 'data')
+              ? 'gridnode offers SITE lists the origins, data sets and cache size of a site'
+              : 'remove that request',
     }))
   }
   if (isMet(requirement, candidate)) return undefined

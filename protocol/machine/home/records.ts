@@ -17,6 +17,7 @@ import {
 import { clampMicrocredits, zeroMicrocredits, type Microcredits } from '../../base/units.ts'
 import type { JobDocument } from '../../rules/jobs/job.ts'
 import { hasCheckpoint, unstartedTask, type TaskReport } from '../../rules/jobs/run.ts'
+import type { TaskReason } from '../../rules/jobs/task-reason.ts'
 import { allocationNamed } from '../../rules/jobs/users/allowance.ts'
 import { creditLimit, exposure } from '../../rules/ledger/ledger.ts'
 import { account, freeOf, type GrantRecord } from '../../rules/ledger/tables.ts'
@@ -149,15 +150,15 @@ export function dropWaiting(turn: Turn, job: Job, detail: string, tasks = unplac
 }
 
 /**
- * Requeues tasks that their host will not finish. A task fails instead if it has no attempts left,
- * and is cancelled if its job is no longer open.
+ * Requeues tasks that their host will not finish. A task fails instead if it has no attempts left
+ * or `failure` is given, and is cancelled if its job is no longer open.
  */
 export function placeAgain(
   turn: Turn,
   id: JobId,
   tasks: Ranges,
   detail: string,
-  { isAttempt = true } = {},
+  { isAttempt = true, failure }: { isAttempt?: boolean; failure?: TaskReason } = {},
 ): void {
   const again: [number, number][] = []
   let [failed, cancelled] = [0, 0]
@@ -174,7 +175,7 @@ export function placeAgain(
     const over =
       job.state.kind !== 'open' || isDropped
         ? 'cancelled'
-        : attempts >= limits.taskAttempts || mayNotRunAgain(turn, known)
+        : failure !== undefined || attempts >= limits.taskAttempts || mayNotRunAgain(turn, known)
           ? 'failed'
           : 'waiting'
     if (over === 'waiting') again.push([task, task])
@@ -183,15 +184,17 @@ export function placeAgain(
     const why: Pick<HomeTask, 'reason' | 'detail'> =
       over !== 'failed'
         ? { detail }
-        : mayNotRunAgain(turn, known)
-          ? {
-              reason: 'not_rerunnable',
-              detail: `the task already started and is not rerunnable: ${detail}`,
-            }
-          : {
-              reason: 'attempts_exhausted',
-              detail: `failed after ${attempts} attempts: ${detail}`,
-            }
+        : failure !== undefined
+          ? { reason: failure, detail }
+          : mayNotRunAgain(turn, known)
+            ? {
+                reason: 'not_rerunnable',
+                detail: `the task already started and is not rerunnable: ${detail}`,
+              }
+            : {
+                reason: 'attempts_exhausted',
+                detail: `failed after ${attempts} attempts: ${detail}`,
+              }
     const left = { ...withoutTree(known), attempts }
     turn.view.put('homeTasks', taskKey(id, task), { ...left, state: over, ...why })
   }

@@ -47,7 +47,8 @@ export function placeRefused(
   const contract = view.get('homeContracts', tranche.contract)
   if (contract) closeContract(turn, contract)
   const isLater = refusalMeaning(detail) === 'later'
-  const isAttempt = !isLater && !othersBid(turn, job, tranche)
+  const isAttempt =
+    !isLater && otherBidders(turn, tranche).every((site) => hasReturnedTasks(turn, job, site))
   if (!isLater) {
     noteReturnedTasks(turn, job, host, detail)
     const attempts = view.get('homeTasks', taskKey(id, first))?.attempts ?? 1
@@ -64,12 +65,12 @@ export function noteReturnedTasks(turn: Turn, job: Job, host: SiteName, reason: 
   changeJob(turn, job.id, { refusedBy: [...others, last].slice(-sitesMax) })
 }
 
-function othersBid(turn: Turn, job: Job, { contract: id, host }: HomeTranche): boolean {
+/** Returns the other sites that bid in the auction that the tranche's host won. */
+export function otherBidders(turn: Turn, { contract: id, host }: HomeTranche): readonly SiteName[] {
   const named = turn.view.get('homeContracts', id)?.auction
   const key = named === undefined ? undefined : turn.view.get('auctionKeys', named)
   const entries = key === undefined ? {} : (turn.view.get('auctions', key)?.entries ?? {})
-  return Object.entries(entries).some(
-    ([site, { kind }]) =>
-      kind === 'bid' && site !== host && !hasReturnedTasks(turn, job, site as SiteName),
+  return Object.entries(entries).flatMap(([site, { kind }]) =>
+    kind === 'bid' && site !== host ? [site as SiteName] : [],
   )
 }

@@ -25,6 +25,7 @@ import {
 import { noteReturnedTasks, placeRefused } from './refusals.ts'
 import { fetchResult, finish, freeIfLocalDone } from './results.ts'
 import { noteRan } from './sharing.ts'
+import { placeAfterSourceFailure, reportsSourceFailure } from './source-failures.ts'
 import { isStalled, lastProgressAt } from './stall-timeout.ts'
 import { freeReservation, recallTasks, removeOpenTasks, renew } from './tranches.ts'
 import { noteJobStart } from './users/notices.ts'
@@ -192,7 +193,8 @@ function onReport(turn: Turn, from: SiteName, report: Report): void {
   else renew(turn, tranche)
   noteUsage(turn, tranche.id, report)
   const isNewest = report.revision >= tranche.revision
-  for (const task of report.tasks) onTaskReport(turn, tranche, task, isNewest)
+  const hasSourceFailure = reportsSourceFailure(turn, tranche, report.tasks)
+  for (const task of report.tasks) onTaskReport(turn, tranche, task, { isNewest, hasSourceFailure })
   changeJob(turn, tranche.job, {})
   freeIfLocalDone(turn, tranche.id)
   acceptIfDue(turn, tranche.id)
@@ -209,7 +211,7 @@ function onTaskReport(
   turn: Turn,
   tranche: HomeTranche,
   report: TaskReport,
-  isNewest: boolean,
+  { isNewest, hasSourceFailure }: Readonly<Record<'isNewest' | 'hasSourceFailure', boolean>>,
 ): void {
   if (!rangesHave(tranche.tasks, report.task)) return count(turn, 'report_foreign_task')
   const key = taskKey(tranche.job, report.task)
@@ -242,7 +244,10 @@ function onTaskReport(
     if (report.how === 'stopped' && job) {
       noteReturnedTasks(turn, job, tranche.host, verdict.detail)
     }
-    if (report.how === 'refused') return placeRefused(turn, tranche, one, verdict.detail)
+    if (report.how === 'refused') {
+      if (hasSourceFailure && placeAfterSourceFailure(turn, tranche, report)) return
+      return placeRefused(turn, tranche, one, verdict.detail)
+    }
     return placeAgain(turn, tranche.job, one, `${tranche.host}: ${verdict.detail}`)
   }
   if (verdict.kind === 'done') noteRan(turn, tranche.contract, report)

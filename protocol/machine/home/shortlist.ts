@@ -5,6 +5,7 @@ import { sha256Hex } from '../../base/crypto.ts'
 import type { SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import { formatCredits, zeroMicrocredits, type Microcredits } from '../../base/units.ts'
+import { sourceBytesFor } from '../../rules/jobs/data/data-needs.ts'
 import type { JobDocument } from '../../rules/jobs/job.ts'
 import { needsOf } from '../../rules/jobs/needs.ts'
 import { compileRank, compileRequirement, type Attributes } from '../../rules/jobs/requirements.ts'
@@ -59,6 +60,7 @@ export function callFor(
       memory_mib: document.memory_mib,
       walltime_seconds: document.walltime_seconds,
       inputs_bytes: inputsBytes,
+      ...(document.data && { data_bytes: sourceBytesFor(document.data, tasks) }),
       ...(needs && { needs }),
       ...(needsOwner(turn, auction) && {
         owner: { user: document.user, project: document.project ?? '' },

@@ -20,6 +20,7 @@ import {
   type Ranges,
 } from '../../base/ranges.ts'
 import { clampMicrocredits } from '../../base/units.ts'
+import { trancheTasksMax } from '../../rules/jobs/data/data-needs.ts'
 import { noUsage } from '../../rules/jobs/run.ts'
 import { trancheCommitment, trancheDocument } from '../../rules/market/contract.ts'
 import { issue, outboxFull } from '../ledger/delivery.ts'
@@ -87,7 +88,11 @@ function commitTranche(turn: Turn, id: ContractId, requested: number): number {
   const job = contract && view.get('jobs', contract.job)
   if (!contract || !job || outboxFull(turn, contract.host)) return 0
   if (contract.sid !== '' && whyNoWorkWith(turn, contract.host) !== undefined) return 0
-  const limit = Math.min(affordable(turn, contract, job), leftInTime(turn, contract))
+  const limit = Math.min(
+    affordable(turn, contract, job),
+    leftInTime(turn, contract),
+    trancheTasksMax(documentOf(turn, job.id).data),
+  )
   const { size, checkpoint } = nextTranche(turn, job, Math.min(requested, limit))
   const { taken: tasks, rest } = takeRanges(job.waiting, size)
   if (rangesSize(tasks) === 0) return 0
@@ -180,6 +185,7 @@ function commitTask(turn: Turn, tranche: HomeTranche, task: number): void {
     detail: '',
     tries: 0,
     ...(known?.checkpoint && { checkpoint: known.checkpoint }),
+    ...(known?.sourceFailedAt && { sourceFailedAt: known.sourceFailedAt }),
   }
   turn.view.put('homeTasks', key, fresh)
 }

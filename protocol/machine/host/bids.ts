@@ -9,7 +9,7 @@ import { formatCredits, formatPermille } from '../../base/units.ts'
 import { creditLimit, exposure } from '../../rules/ledger/ledger.ts'
 import { freeOf, policyOf } from '../../rules/ledger/tables.ts'
 import { capFor } from '../../rules/ledger/tariff.ts'
-import { readAnnouncement, type Announcement } from '../../rules/market/announce.ts'
+import { calledTask, readAnnouncement, type Announcement } from '../../rules/market/announce.ts'
 import {
   considerAnnouncement,
   sealBidResponse,
@@ -19,7 +19,6 @@ import {
   type HostState,
 } from '../../rules/market/bid.ts'
 import type { ChosenAccount } from '../../rules/market/contract.ts'
-import type { PricedTask } from '../../rules/market/prices.ts'
 import { isFrozen } from '../ledger/evidence.ts'
 import { verifierOf } from '../links/directory.ts'
 import { whyNoWorkWith } from '../links/readiness.ts'
@@ -41,6 +40,7 @@ import {
   isDraining,
   leftByOthers,
 } from './capacity.ts'
+import { calledSize, dataResources } from './data-checks.ts'
 import { exposedTo } from './exposure.ts'
 import { stateForGuest } from './guest-capacity.ts'
 import { loadFactor, noPrices, priceForTask, publishOnDemand, type TaskPrice } from './prices.ts'
@@ -95,7 +95,7 @@ function consider(
   if (blocked !== undefined) {
     return refuse({ reason: call.owner ? 'account' : 'credit', detail: blocked })
   }
-  const task = taskOf(call)
+  const task = calledTask(call)
   const price = priceForTask(turn, task, chosen)
   const factorPermille =
     programFactor ?? loadFactor(turn, price.rates.factor_permille_max, price.row.queue)
@@ -149,7 +149,7 @@ function checkPrice(
   call: Announcement,
   { factorPermille = 0, row }: ProgramPrice,
 ): string | undefined {
-  const price = priceForTask(turn, taskOf(call), row)
+  const price = priceForTask(turn, calledTask(call), row)
   if (row !== undefined && price.row.name !== row) return `price list row "${row}" does not exist`
   const max = price.rates.factor_permille_max
   if (factorPermille <= max) return undefined
@@ -186,7 +186,7 @@ function bid(
   const { self, now } = turn
   const { rates } = price
   const tariff =
-    price.sid === undefined ? publishOnDemand(turn, taskOf(call), rates) : ok(price.sid)
+    price.sid === undefined ? publishOnDemand(turn, calledTask(call), rates) : ok(price.sid)
   if (!tariff.ok) return refuseCall(turn, call, tariff.refusal, { by: 'rules' })
   const response: BidResponse = {
     kind: 'bid',
@@ -205,6 +205,7 @@ function bid(
   const expiresEpochMs = now + self.market.bidValidSeconds * 1000
   const key = openBidKey(call.home, call.auction)
   const { cores, memory_mib: memoryMib, walltime_seconds: walltimeSeconds } = call
+  const called = calledSize(self, call)
   turn.view.put('openBids', key, {
     auction: call.auction,
     home: call.home,
@@ -217,6 +218,7 @@ function bid(
     walltimeSeconds,
     ...(call.needs && call.needs.gpus > 0 && { gpus: call.needs.gpus }),
     ...(account && { account }),
+    ...(called && { called }),
     ...(chosen !== undefined && { row: chosen }),
     ...(price.row.queue !== undefined && { queue: price.row.queue }),
     expiresEpochMs,
@@ -231,16 +233,6 @@ function bid(
     outcome: { kind: 'open' },
   })
   sendBid(turn, call.home, note, tariff.value)
-}
-
-function taskOf(call: Announcement): PricedTask & { readonly home: SiteName } {
-  return {
-    home: call.home,
-    cores: call.cores,
-    memoryMib: call.memory_mib,
-    walltimeSeconds: call.walltime_seconds,
-    gpus: call.needs?.gpus ?? 0,
-  }
 }
 
 function sendBid(turn: Turn, to: SiteName, note: string, tariff: Sid): void {
@@ -285,7 +277,7 @@ function hostStateFor(
   const ours = committed(turn, inQueue(queue))
   const free = leftByOthers(turn, queue)
   const { home } = call
-  const cap = capFor(price.rates, factorPermille, { ...taskOf(call), tasks: 1 })
+  const cap = capFor(price.rates, factorPermille, { ...calledTask(call), tasks: 1 })
   const bids = bidsTo(turn, home)
   const frozen = isFrozen(turn.view, home)
     ? `there is proof that ${home} misbehaved; see gridnode evidence`
@@ -303,6 +295,7 @@ function hostStateFor(
     memoryMibFree: free.memoryMib,
     memoryMibReserved: ours.memoryMib,
     ...holdingsOf(capacity),
+    ...dataResources(self, capacity, home),
     gpusLeft: gpusLeft(turn, queue),
     walltimeSecondsMax: capacity.walltimeSecondsMax,
     queueCores: Math.floor((capacity.coresTotal * self.market.queueAheadPermille) / 1000),

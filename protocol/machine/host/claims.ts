@@ -5,6 +5,7 @@ import { clip } from '../../base/clip.ts'
 import { sha256Hex } from '../../base/crypto.ts'
 import { trancheIdOf, type Hash, type Sid, type SiteName, type TrancheId } from '../../base/ids.ts'
 import { rangesHave, rangesValues, subtractRanges } from '../../base/ranges.ts'
+import { sourceFailureOf } from '../../rules/jobs/data/source-failure.ts'
 import {
   chargeable,
   maxUsage,
@@ -76,7 +77,8 @@ function claim(turn: Turn, tranche: HostTranche, hold: Sid): void {
 function hasUnreportedLoss(turn: Turn, { id, tasks, ackedRevision }: HostTranche): boolean {
   return [...rangesValues(tasks)].some((task) => {
     const known = turn.view.get('hostTasks', taskKey(id, task))
-    return known?.how === 'lost' && known.revision > ackedRevision
+    if (!known || known.revision <= ackedRevision) return false
+    return known.how === 'lost' || sourceFailureOf(known.detail) !== undefined
   })
 }
 

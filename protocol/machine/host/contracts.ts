@@ -58,6 +58,7 @@ export function onContractOffer(
     memoryMib: terms.memory_mib,
     walltimeSeconds: terms.walltime_s,
     ...(mine.gpus !== undefined && { gpus: mine.gpus }),
+    ...(mine.called && { called: mine.called }),
     ...(mine.account && { account: mine.account }),
     ...(mine.row !== undefined && { row: mine.row }),
     ...(mine.queue !== undefined && { queue: mine.queue }),

@@ -6,7 +6,7 @@
 
 import { compareBytes, type SiteName, type TrancheId } from '../../base/ids.ts'
 import type { View } from '../../base/tables.ts'
-import type { Announcement } from '../../rules/market/announce.ts'
+import { calledTask, type Announcement } from '../../rules/market/announce.ts'
 import type { HostState } from '../../rules/market/bid.ts'
 import { guestBlocker, guestStartBy } from '../../rules/market/guests.ts'
 import type { HostContract, HostTranche } from '../model/host-records.ts'
@@ -30,13 +30,7 @@ export function stateForGuest(turn: Turn, call: Announcement, state: HostState):
   const outOfHours = rules && guestBlocker(rules, walltimeSeconds, now)
   const startBy = earliest(
     rules && guestStartBy(rules, walltimeSeconds, now),
-    priceStartBy(turn, {
-      home: call.home,
-      cores: call.cores,
-      memoryMib: call.memory_mib,
-      walltimeSeconds,
-      gpus: call.needs?.gpus ?? 0,
-    }),
+    priceStartBy(turn, calledTask(call)),
   )
   const timed: HostState = {
     ...state,

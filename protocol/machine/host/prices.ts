@@ -12,6 +12,7 @@ import type { TariffFields } from '../../rules/ledger/statement.ts'
 import type { KnownTariff } from '../../rules/ledger/tables.ts'
 import type { BidRefusalReason } from '../../rules/market/bid.ts'
 import {
+  bytesPerTaskOf,
   defaultRowName,
   isRowOpen,
   loadFactorOf,
@@ -155,7 +156,7 @@ export function isPriceOver(turn: Turn, contract: HostContract): boolean {
   const terms = view.get('ledgerContracts', sid)?.terms
   const agreed = terms && view.get('ledgerTariffs', terms.tariff)
   const chosen = row !== undefined && isRowOpen(pricesNow(turn), row, now) ? row : undefined
-  const price = priceForTask(turn, { ...contract, gpus: contract.gpus ?? 0 }, chosen)
+  const price = priceForTask(turn, contractTask(contract), chosen)
   return agreed !== undefined && keyOf(agreed) !== keyOf(price.rates)
 }
 
@@ -176,13 +177,19 @@ export function contractStartBy(turn: Turn, contract: HostContract): number | un
   const terms = view.get('ledgerContracts', contract.sid)?.terms
   const agreed = terms && view.get('ledgerTariffs', terms.tariff)
   if (!agreed) return undefined
-  const task = { ...contract, gpus: contract.gpus ?? 0 }
+  const task = contractTask(contract)
   if (keyOf(priceForTask(turn, task).rates) === keyOf(agreed)) return priceStartBy(turn, task)
   const { rows } = pricesNow(turn)
   const agreedRows = rows.filter(
     (row) => rowMatches(row, task) && keyOf(tariffOf(self, row, task)) === keyOf(agreed),
   )
   return agreedRows.length > 0 && agreedRows.every((row) => row.whole_walltime) ? 0 : undefined
+}
+
+function contractTask(contract: HostContract): PricedTask {
+  const { gpus = 0, called } = contract
+  const size = called && bytesPerTaskOf(called.inputsBytes + called.dataBytes, called.tasks)
+  return { ...contract, gpus, ...size }
 }
 
 function hasWholeWalltime({ self }: Turn): boolean {

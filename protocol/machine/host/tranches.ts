@@ -29,6 +29,7 @@ import { onAuctionClosed } from './bids.ts'
 import { jobFits } from './capacity.ts'
 import { claimIfDue, finishIfAccepted, requestRemoval } from './claims.ts'
 import { acceptTranche, openContract } from './contracts.ts'
+import { whyDataDeclined } from './data-checks.ts'
 import { whyExcluded } from './excluded-jobs.ts'
 import { submitOrWait, watchHours, whyTooLate } from './guest-capacity.ts'
 import { startMeter } from './meter.ts'
@@ -96,9 +97,10 @@ export function onDocuments(turn: Turn, from: SiteName, message: MessageOf<'docu
     ...(inputs && { inputs }),
     ...(restarts !== undefined && { restarts }),
   })
-  const ended = whyExcluded(turn, tranche)
+  const received = view.get('hostTranches', tranche.id)!
+  const ended = whyExcluded(turn, tranche) ?? whyDataDeclined(turn, contract, job.value, received)
   if (ended === undefined) return proceed(turn, tranche.id)
-  finishUnstarted(turn, view.get('hostTranches', tranche.id)!, ended)
+  finishUnstarted(turn, received, ended)
 }
 
 /**

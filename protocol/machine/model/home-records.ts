@@ -219,6 +219,8 @@ export interface HomeTask {
   readonly reason?: TaskReason
   readonly report?: TaskReport
   readonly checkpoint?: Checkpoint
+  /** [DATA-6] The host of each placement that failed because of a source of this task. */
+  readonly sourceFailedAt?: readonly SiteName[]
   /** When the host first reported the task as running. */
   readonly runsSinceEpochMs?: number
   /** Number of failed attempts to fetch the results. */

@@ -5,7 +5,7 @@ import type { Ranges } from '../../base/ranges.ts'
 import type { Microcredits } from '../../base/units.ts'
 import type { TaskReport } from '../../rules/jobs/run.ts'
 import type { Announcement } from '../../rules/market/announce.ts'
-import type { ChosenAccount, InputTree, Ran } from '../../rules/market/contract.ts'
+import type { CalledSize, ChosenAccount, InputTree, Ran } from '../../rules/market/contract.ts'
 import type { Staged } from '../../rules/market/locality/staged.ts'
 
 export interface HostContract {
@@ -43,6 +43,8 @@ export interface HostContract {
   readonly queue?: string
   /** The price list row that the pricing program selected, if any. */
   readonly row?: string
+  /** Absent for local work, and if neither the job's data nor the price depends on it. */
+  readonly called?: CalledSize
   readonly open: boolean
   /** Set if the home has closed the contract but an earlier credit hold still awaits its proof. */
   readonly closing?: true

@@ -9,6 +9,8 @@
 import { ok, refuse, type Outcome } from '../../base/outcome.ts'
 import { integer, list, oneOf, optional, record, text, type Shaped } from '../../base/shape.ts'
 import { formatBytes, formatDuration } from '../../base/units.ts'
+import { dataMismatch, dataNeedsOf, dataNeedsShape, type SiteData } from './data/data-needs.ts'
+import type { JobData } from './data/job-data.ts'
 
 /** Capabilities of a scheduler, as configured at a site. */
 export const abilityNames = [
@@ -52,6 +54,8 @@ export const needsShape = record({
   chunks: optional(list(chunkShape, { min: 1, max: 16 })),
   gpus: integer({ min: 0, max: 65_536 }),
   licences: list(licenseShape, { max: 16 }),
+  /** [DATA-3] Present with the ability `data`. Only sites that offer it receive such a call. */
+  data: optional(dataNeedsShape),
 })
 export type Needs = Shaped<typeof needsShape>
 
@@ -63,11 +67,12 @@ export interface ResourceRequest {
   readonly chunks?: readonly JobChunk[]
   readonly licences?: readonly License[]
   readonly seen_at?: string
+  readonly data?: JobData
 }
 
 /** Returns undefined for a job that needs only cores, memory and time, as most do. */
 export function needsOf(job: ResourceRequest): Needs | undefined {
-  const { chunks, gpus = 0, licences = [] } = job
+  const { chunks, gpus = 0, licences = [], data } = job
   const abilities: Ability[] = []
   const several = chunks !== undefined && (chunks.length > 1 || chunks[0]!.nodes > 1)
   if (several) abilities.push('nodes')
@@ -75,8 +80,16 @@ export function needsOf(job: ResourceRequest): Needs | undefined {
   if (gpus > 0) abilities.push('gpus')
   if (licences.length > 0) abilities.push('licences')
   if (job.seen_at !== undefined) abilities.push('seen_at')
+  if (data) abilities.push('data')
+  if (data?.image) abilities.push('image')
   if (abilities.length === 0) return undefined
-  return { abilities, ...(several && { chunks }), gpus, licences }
+  return {
+    abilities,
+    ...(several && { chunks }),
+    gpus,
+    licences,
+    ...(data && { data: dataNeedsOf(data) }),
+  }
 }
 
 /** [NEED-7] Checks that a job's chunks add up to its totals. Returns the error, if any. */
@@ -115,6 +128,7 @@ export interface SiteResources {
   readonly licences: readonly License[]
   /** Present if no single queue offers both the largest nodes and the longest walltime. */
   readonly largest?: readonly LargestTask[]
+  readonly data?: SiteData
 }
 
 export interface ResourceRefusal {
@@ -163,6 +177,8 @@ export function checkResources(
   if (!needs) return ok(undefined)
   const lacking = needs.abilities.find((ability) => !site.abilities.includes(ability))
   if (lacking) return no('ability', `the site cannot ${abilityTexts[lacking]}`)
+  const noData = whyNoData(needs, site)
+  if (noData !== undefined) return no('ability', noData)
   const nodes = pieces.reduce((sum, piece) => sum + piece.nodes, 0)
   if (needs.chunks && nodes > site.nodesTotal) {
     return no('nodes', `a task requests ${nodes} nodes, but the site has ${site.nodesTotal}`)
@@ -177,6 +193,23 @@ export function checkResources(
       return no('licences', `a task requests ${count} of license ${name}, but the site has ${has}`)
   }
   return ok(undefined)
+}
+
+/** [DATA-3] Returns why the site cannot provide a task's data or image, or undefined if it can. */
+export function whyNoData(
+  { abilities, data }: Needs,
+  site: Pick<SiteResources, 'abilities' | 'data'>,
+): string | undefined {
+  if (!data) return undefined
+  if (!site.data) return `the site cannot ${abilityTexts.data}`
+  if (abilities.includes('image')) {
+    if (!site.abilities.includes('image')) return `the site cannot ${abilityTexts.image}`
+    if (abilities.includes('nodes')) return 'a multi-node task cannot run in an image'
+    if (abilities.includes('gpus') && site.data.gpu_images !== 1) {
+      return 'the site cannot run GPU tasks in an image'
+    }
+  }
+  return dataMismatch(data, site.data)
 }
 
 /**

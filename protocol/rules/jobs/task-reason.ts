@@ -22,6 +22,8 @@ export const taskReasons = [
   'not_rerunnable',
   /** The home was restored from a backup while the task was placed. */
   'home_restored',
+  /** A remote input or the image is gone, has changed or is forbidden [DATA-6]. */
+  'source_failed',
 ] as const
 
 export type TaskReason = (typeof taskReasons)[number]

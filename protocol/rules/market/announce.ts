@@ -35,7 +35,7 @@ import {
 } from '../jobs/needs.ts'
 import { valuesNamed, type Attributes, type Requirement } from '../jobs/requirements.ts'
 import { offerResources, type ClusterOffer } from './offer.ts'
-import { zoneOf } from './prices.ts'
+import { bytesPerTaskOf, zoneOf, type PricedTask } from './prices.ts'
 
 export const announcementShape = record({
   fed: hash(),
@@ -47,6 +47,8 @@ export const announcementShape = record({
   memory_mib: integer({ min: 1, max: 2 ** 32 }),
   walltime_seconds: integer({ min: 1, max: 366 * 86_400 }),
   inputs_bytes: integer({ min: 0, max: Number.MAX_SAFE_INTEGER }),
+  /** [PRICE-9] The size of the sources that these tasks need. Present if the job has `data`. */
+  data_bytes: optional(integer({ min: 0, max: Number.MAX_SAFE_INTEGER })),
   /** Requirements other than cores, memory and time. Default: none. */
   needs: optional(needsShape),
   /** The job's owner. Present if a called site runs tasks under per-user accounts. */
@@ -63,6 +65,18 @@ export const announcementShape = record({
 })
 
 export type Announcement = Shaped<typeof announcementShape>
+
+/** Extracts the inputs of a price lookup from a call. */
+export function calledTask(call: Announcement): PricedTask & { readonly home: SiteName } {
+  return {
+    home: call.home,
+    cores: call.cores,
+    memoryMib: call.memory_mib,
+    walltimeSeconds: call.walltime_seconds,
+    gpus: call.needs?.gpus ?? 0,
+    ...bytesPerTaskOf(call.inputs_bytes + (call.data_bytes ?? 0), call.tasks),
+  }
+}
 
 export function sealAnnouncement(announcement: Announcement, signer: Signer): string {
   return seal('announce', unshape(announcement), signer).note

@@ -109,6 +109,13 @@ export interface ChosenAccount {
 }
 
 /** A bid, as the host stores it until it expires or becomes a contract. */
+/** [PRICE-9] The size that a call announced, which its job must not exceed. */
+export interface CalledSize {
+  readonly tasks: number
+  readonly inputsBytes: number
+  readonly dataBytes: number
+}
+
 export interface OpenBid {
   readonly auction: string
   readonly home: SiteName
@@ -123,6 +130,7 @@ export interface OpenBid {
   readonly queue?: string
   /** The price list row that the host's pricing program selected, if any. */
   readonly row?: string
+  readonly called?: CalledSize
   /** The local account for the job, and its owner. */
   readonly account?: ChosenAccount
   readonly expiresEpochMs: number

@@ -136,6 +136,9 @@ export function offerResources(offer: ClusterOffer): SiteResources {
     abilities: offer.abilities ?? [],
     licences: offer.licences ?? [],
     ...(offer.largest && { largest: offer.largest }),
+    ...(offer.data && {
+      data: { ...offer.data, arch: offer.attributes.find(({ name }) => name === 'arch')?.value },
+    }),
   }
 }
 

@@ -5,6 +5,8 @@
 // core-hour rate: ledger statements account only for tasks, core-hours and GiB-hours.
 
 import type { SiteName } from '../../base/ids.ts'
+import { limits } from '../../base/limits.ts'
+import { parseRanges, rangesSize } from '../../base/ranges.ts'
 import {
   amount,
   integer,
@@ -57,6 +59,8 @@ export const rowShape = openRecord({
   cores_min: optional(size()),
   cores_max: optional(size()),
   walltime_seconds_max: optional(size()),
+  /** [PRICE-9] Minimum size of a job's inputs and sources, divided by its tasks. */
+  bytes_min: optional(size()),
   /**
    * [PRICE-7] The row applies only if the task's full walltime is within its hours. In an offer,
    * `seconds_max` is the configured limit, and `walltime_seconds_max` is for released homes.
@@ -84,6 +88,11 @@ export const priceListShape = openRecord({
   time_zone: optional(text({ bytesMax: 64 })),
   /** The first matching row applies; the last row is the default. */
   rows: list(rowShape, { min: 1, max: priceLimits.rows + 1 }),
+  /**
+   * [PRICE-9] In an offer: the rows with `bytes_min`, which precede `rows`. They have their own key
+   * because released homes would apply them to every job.
+   */
+  bytes_rows: optional(list(rowShape, { max: priceLimits.rows })),
 })
 
 export type PriceRow = Shaped<typeof rowShape>
@@ -107,15 +116,28 @@ export interface PricedTask {
   readonly memoryMib: number
   readonly walltimeSeconds: number
   readonly gpus: number
+  /** The size of the inputs and sources, divided by the number of tasks. Defaults to 0. */
+  readonly bytesPerTask?: number
+}
+
+export function bytesPerTaskOf(bytes: number, tasks: number): Pick<PricedTask, 'bytesPerTask'> {
+  return bytes > 0 ? { bytesPerTask: Math.floor(bytes / Math.max(1, tasks)) } : {}
 }
 
 /** Extracts the inputs of a price lookup from a job. */
 export function pricedTask(
   home: SiteName,
-  job: ResourceRequest & { readonly walltime_seconds: number },
+  job: ResourceRequest & {
+    readonly walltime_seconds: number
+    readonly inputs_bytes?: number
+    readonly tasks?: string
+  },
 ) {
   const { cores, memory_mib: memoryMib, walltime_seconds: walltimeSeconds, gpus = 0 } = job
-  return { home, cores, memoryMib, walltimeSeconds, gpus } satisfies PricedTask
+  const bytes = (job.inputs_bytes ?? 0) + (job.data?.source_bytes ?? 0)
+  const tasks = bytes > 0 ? parseRanges(job.tasks ?? '0', { last: limits.taskNumberMax }) : []
+  const perTask = bytesPerTaskOf(bytes, rangesSize(tasks ?? []))
+  return { home, cores, memoryMib, walltimeSeconds, gpus, ...perTask } satisfies PricedTask
 }
 
 type Processors = Pick<PricedTask, 'cores' | 'gpus'>
@@ -179,6 +201,7 @@ export function rowMatches(row: PriceRow, task: PricedTask): boolean {
   return (
     task.memoryMib >= (row.memory_mib_min ?? 0) &&
     task.cores >= (row.cores_min ?? 0) &&
+    (task.bytesPerTask ?? 0) >= (row.bytes_min ?? 0) &&
     task.memoryMib <= (row.memory_mib_max ?? Infinity) &&
     task.cores <= (row.cores_max ?? Infinity) &&
     task.walltimeSeconds <= (row.walltime_seconds_max ?? Infinity)
@@ -297,19 +320,22 @@ export function offeredList(
   const offset_changes = list.offset_changes
     ?.filter(({ at_ms }) => at_ms > nowMs)
     .slice(0, offsetChangesOffered)
+  const bytes_rows = rows.filter((row) => row.bytes_min !== undefined)
   return {
     list: {
       ...list,
       offset_minutes: present.minutes,
       ...(offset_changes && { offset_changes }),
-      rows,
+      rows: rows.filter((row) => row.bytes_min === undefined),
+      ...(bytes_rows.length > 0 && { bytes_rows }),
     },
     untilMs,
   }
 }
 
-/** Restores the configured walltime limits of the rows in an offer's list. */
-export function listOfOffer(list: PriceList): PriceList {
+/** Reverses `offeredList`: joins the rows, and restores their configured walltime limits. */
+export function listOfOffer({ bytes_rows = [], ...offered }: PriceList): PriceList {
+  const list = { ...offered, rows: [...bytes_rows, ...offered.rows] }
   if (!list.rows.some((row) => row.whole_walltime)) return list
   const rows = list.rows.map((row): PriceRow => {
     if (!row.whole_walltime) return row

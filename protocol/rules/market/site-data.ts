@@ -9,8 +9,6 @@ import { datasetName } from '../jobs/data/data-list.ts'
 import { datasetsMax, originsMax } from '../jobs/data/job-data.ts'
 import type { Ability } from '../jobs/needs.ts'
 
-/** The entry of `from` that permits HTTPS on port 443 at public addresses. */
-export const publicOrigins = 'public'
 export const offeredDataBytesMax = 3 * 1024
 
 export const offeredDataShape = openRecord({

@@ -1,4 +1,4 @@
-// Handles the data of a job at its host: ends a tranche whose sources cannot be fetched.
+// Ends a tranche whose sources cannot be fetched.
 
 import { rangesHave, rangesValues } from '../../base/ranges.ts'
 import { otherSourceFailed, sourceRefusal } from '../../rules/jobs/data/source-failure.ts'
@@ -22,11 +22,12 @@ export function onSourcesFailed(turn: Turn, event: EventOf<'trancheSourcesFailed
   // A failure that no task is blamed for would be retried forever.
   if (!isAnyAffected) return finishUnstarted(turn, tranche, 'the inputs could not be fetched')
   for (const task of rangesValues(tranche.tasks)) {
-    const message = messages.get(undefined) ?? messages.get(task)
+    const owner = messages.has(undefined) ? undefined : task
+    const message = messages.get(owner)
     if (message === undefined) continue
     endTask(turn, tranche.id, task, {
       how: 'refused',
-      detail: sourceRefusal(message),
+      detail: sourceRefusal(message, owner),
       state: 'ended',
     })
   }

@@ -1,0 +1,106 @@
+// Handles tasks that a host returned because it could not fetch a source [DATA-6]. The cause may be
+// the host's network, so one other bidder is tried before the task fails. No attempt is counted.
+
+import type { SiteName } from '../../base/ids.ts'
+import { emptyRanges, rangesHave, rangesSize, rangesValues } from '../../base/ranges.ts'
+import {
+  isOtherSourceFailure,
+  sourceFailureOf,
+  type SourceFailure,
+} from '../../rules/jobs/data/source-failure.ts'
+import type { TaskReport } from '../../rules/jobs/run.ts'
+import type { HomeTask, HomeTranche, Job } from '../model/home-records.ts'
+import { taskKey } from '../model/tables.ts'
+import { change, type Turn } from '../model/turn.ts'
+import { changeJob, closeContract, documentOf, openContracts, placeAgain } from './records.ts'
+import { noteReturnedTasks, otherBidders } from './refusals.ts'
+
+/** A task may return to the host that failed, if that is the only one with free slots. */
+const failuresMax = 3
+
+/**
+ * Returns whether the reports blame an open task for a source. Without one, a host could return
+ * tasks indefinitely without using up their attempts.
+ */
+export function reportsSourceFailure(
+  turn: Turn,
+  { job, open }: HomeTranche,
+  reports: readonly TaskReport[],
+): boolean {
+  const isBlamed = ({ task, state, how, detail }: TaskReport): boolean =>
+    state === 'ended' &&
+    how === 'refused' &&
+    sourceFailureOf(detail) !== undefined &&
+    rangesHave(open, task)
+  return reports.some(isBlamed) && documentOf(turn, job).data !== undefined
+}
+
+/** Requeues or fails a refused task. Returns false if the refusal does not concern a source. */
+export function placeAfterSourceFailure(
+  turn: Turn,
+  tranche: HomeTranche,
+  { task, detail }: TaskReport,
+): boolean {
+  const { view } = turn
+  const { host, job: id } = tranche
+  const job = view.get('jobs', id)
+  const known = view.get('homeTasks', taskKey(id, task))
+  const failure = sourceFailureOf(detail)
+  if (!job || !known) return false
+  if (!failure) {
+    if (!isOtherSourceFailure(detail)) return false
+    const why = `${host} could not fetch an input of another task`
+    placeAgain(turn, id, [[task, task]], why, { isAttempt: false })
+    return true
+  }
+  const hosts = [...(known.sourceFailedAt ?? []), host]
+  change(turn, 'homeTasks', taskKey(id, task), { sourceFailedAt: hosts })
+  const isFinal =
+    new Set(hosts).size > 1 || hosts.length >= failuresMax || !hasOtherHost(turn, job, tranche)
+  const contract = view.get('homeContracts', tranche.contract)
+  if (contract && (!isFinal || failure.isCommon)) closeContract(turn, contract)
+  if (isFinal) fail(turn, known, failure, hosts)
+  else {
+    noteReturnedTasks(turn, job, host, failure.message)
+    placeAgain(turn, id, [[task, task]], `${host}: ${failure.message}`, { isAttempt: false })
+  }
+  return true
+}
+
+function hasOtherHost(turn: Turn, job: Job, tranche: HomeTranche): boolean {
+  return (
+    otherBidders(turn, tranche).length > 0 ||
+    openContracts(turn, job).some(({ host }) => host !== tranche.host)
+  )
+}
+
+function fail(
+  turn: Turn,
+  known: HomeTask,
+  { message, isCommon }: SourceFailure,
+  hosts: readonly SiteName[],
+): void {
+  const { job: id, task } = known
+  placeAgain(turn, id, [[task, task]], message, { isAttempt: false, failure: 'source_failed' })
+  const job = turn.view.get('jobs', id)!
+  // The source is at fault, so its hosts are called again for the remaining tasks.
+  if (job.refusedBy) {
+    changeJob(turn, id, { refusedBy: job.refusedBy.filter(({ site }) => !hosts.includes(site)) })
+  }
+  // A host that still has a contract may have the source in its cache.
+  if (isCommon && job.state.kind === 'open' && openContracts(turn, job).length === 0) {
+    failWaiting(turn, job, known, message)
+  }
+}
+
+/** Fails the pending tasks, which would otherwise be placed and fail one tranche at a time. */
+function failWaiting(turn: Turn, job: Job, witness: HomeTask, detail: string): void {
+  const { tranche, contract, host } = witness
+  for (const task of rangesValues(job.waiting)) {
+    const key = taskKey(job.id, task)
+    const unplaced = { job: job.id, task, tranche, contract, host, attempts: 0, tries: 0 }
+    const known = turn.view.get('homeTasks', key) ?? unplaced
+    turn.view.put('homeTasks', key, { ...known, state: 'failed', reason: 'source_failed', detail })
+  }
+  changeJob(turn, job.id, { waiting: emptyRanges, failed: job.failed + rangesSize(job.waiting) })
+}
