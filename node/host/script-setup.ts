@@ -5,6 +5,7 @@
 // Functions are set last, because dash removes them from the environment of the programs it starts.
 
 import { basename } from 'node:path'
+import { isPlainName } from '../../protocol/rules/jobs/job-variables.ts'
 import { quote } from '../scheduler/processes/quote.ts'
 import { refuseSubmissions } from './foreign-scripts/own-job.ts'
 import type { TaskEnvironment } from './task-environment.ts'
@@ -24,19 +25,18 @@ export function scriptFiles(
   const hasModules = environment.variables.has('MODULESHOME')
   const own = withPrologue(script, hasModules)
   const lines = [
-    ...(refusesSubmissions ? [refuseSubmissions] : []),
+    ...(refusesSubmissions && !environment.hasImage ? [refuseSubmissions] : []),
     ...variableLines(environment),
     ...(hasModules ? [zshLine] : []),
     ...moduleLines(environment),
   ]
   if (lines.length === 0 && environment.special.size === 0) return new Map([['script', own]])
-  const special = [...environment.special].map(([name, value]) => quote(`${name}=${value}`))
   const setup = [
     '#!/bin/sh',
     `[ "$JOB_SCRIPT" != "$PWD/.gridnode/script" ] || JOB_SCRIPT=$PWD/.gridnode/${jobName}`,
     `set -- ./.gridnode/${jobName} "$@"`,
     ...lines,
-    `exec /usr/bin/env ${special.join(' ')} "$@"`,
+    ...execLines(environment),
     '',
   ].join('\n')
   return new Map([
@@ -46,10 +46,18 @@ export function scriptFiles(
   ])
 }
 
+/** An image may lack env(1), so it is used there only for names that a shell cannot set. */
+function execLines({ special, hasImage }: TaskEnvironment): string[] {
+  const words = [...special].map(([name, value]) => quote(`${name}=${value}`)).join(' ')
+  if (!hasImage) return [`exec /usr/bin/env ${words} "$@"`]
+  if (![...special.keys()].every(isPlainName)) return [`exec env ${words} "$@"`]
+  return [...(words === '' ? [] : [`export ${words}`]), 'exec "$@"']
+}
+
 function variableLines(environment: TaskEnvironment): string[] {
   const { defaults, fallbacks, scratch, mayLackHome } = environment
   return [
-    ...(mayLackHome
+    ...(mayLackHome && !environment.hasImage
       ? ['[ -d "$HOME" ] || { export HOME="$PWD/.gridnode/tmp"; mkdir -p "$HOME"; }']
       : []),
     ...[...defaults].map(

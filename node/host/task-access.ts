@@ -141,8 +141,10 @@ export function openTaskAccess({ loop, workspace, driver }: TaskAccessParts): Ta
     const entered = await driver.enter(session.tranche, session.task, clock.deadline(waitMs * 10))
     if (!entered.ok) return entered.refusal.words
     if (sessions.get(session.key) !== session) return 'the host is shutting down'
-    const { prefix, environment, cwd } = entered.value
-    const argv = terminal === 1 ? onTerminal(command, { rows, columns }) : command
+    const { prefix, imagePrefix = [], environment, cwd } = entered.value
+    // The host's programs provide the terminal, because an image may lack them.
+    const inside = [...imagePrefix, ...command]
+    const argv = terminal === 1 ? onTerminal(inside, { rows, columns }) : inside
     let isFirst = terminal === 1
     session.process = spawnPiped([...prefix, ...argv], {
       env: { ...environment, TERM: terminal === 1 ? 'xterm' : 'dumb' },

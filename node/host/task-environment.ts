@@ -31,11 +31,13 @@ export interface TaskEnvironment {
   readonly scratch: readonly string[]
   /** A job account may have no home directory. The task then gets a temporary one. */
   readonly mayLackHome?: true
+  /** The task runs in an image, which has none of the host's programs. */
+  readonly hasImage?: true
   /** The submitter's modules that the host has to load. */
   readonly modules: readonly string[]
 }
 
-type Job = Pick<JobDocument, 'environment' | 'dialect' | 'script' | 'seen_at'>
+type Job = Pick<JobDocument, 'environment' | 'dialect' | 'script' | 'seen_at' | 'data'>
 
 const allocationNames = new RegExp(
   '^((CUDA|ROCR|HIP|NVIDIA|HABANA)_VISIBLE_DEVICES|' +
@@ -58,6 +60,8 @@ const searchPathNames = new RegExp(
     'PKG_CONFIG_|(C|CPLUS)_INCLUDE_|CMAKE_PREFIX_)PATH$|^(PERL5LIB|R_LIBS(_USER|_SITE)?)$',
 )
 const scratchNames = /^((LOCAL_|P|C)?SCRATCH|SCRATCH_?DIR)$/
+/** Variables that name programs outside the image. */
+const hostOnlyNames = /^(SHELL|JAVA_HOME|R_HOME|CUDA_(HOME|PATH)|CC|CXX|FC)$/
 /** User preferences, for which a login provides only defaults. */
 const preferenceNames = /^(LANG|LANGUAGE|LC_.*|TZ|.*_NUM_THREADS)$/
 
@@ -70,7 +74,12 @@ export function isSiteVariable(name: string): boolean {
 
 export function taskEnvironmentOf(job: Job, host: TaskHost): TaskEnvironment {
   const { named, inherited } = decodeVariables(job)
-  const merged = host.isHome ? atHome(inherited, host) : elsewhere(job, inherited, host)
+  const hasImage = job.data?.image !== undefined
+  const merged = hasImage
+    ? inImage(job, inherited)
+    : host.isHome
+      ? atHome(inherited, host)
+      : elsewhere(job, inherited, host)
   const all = [...[...merged.values].filter(([name]) => !allocationNames.test(name)), ...named]
   const where = (keep: (name: string) => boolean) => new Map(all.filter(([name]) => keep(name)))
   // In a sandbox, the host's scratch file system is read-only.
@@ -91,11 +100,33 @@ export function taskEnvironmentOf(job: Job, host: TaskHost): TaskEnvironment {
     ownPath: named.get('PATH')?.split(':') ?? merged.ownPath,
     scratch,
     modules: merged.modules,
+    ...(hasImage && { hasImage }),
   }
 }
 
 interface Merged extends Pick<TaskEnvironment, 'fallbacks' | 'ownPath' | 'modules'> {
   readonly values: ReadonlyMap<string, string>
+}
+
+/**
+ * [IMAGE-5] The image provides the software, so neither the host's login nor the locations in the
+ * submitter's shell apply. Search path entries inside the job's directory follow the image's.
+ */
+function inImage(job: Job, inherited: ReadonlyMap<string, string>): Merged {
+  const values = new Map<string, string>()
+  const fallbacks = new Map<string, string[]>()
+  for (const [name, value] of inherited) {
+    if (searchPathNames.test(name)) {
+      const own = value.split(':').filter((entry) => /^[^/]/.test(entry) || isInJob(job, entry))
+      if (own.length > 0) fallbacks.set(name, own)
+    } else if (
+      leadsToJob(job, name, value) ||
+      !(isSiteVariable(name) || hostOnlyNames.test(name))
+    ) {
+      values.set(name, value)
+    }
+  }
+  return { values, fallbacks, ownPath: [], modules: [] }
 }
 
 function atHome(inherited: ReadonlyMap<string, string>, { login }: TaskHost): Merged {

@@ -88,7 +88,10 @@ export interface Submission {
    * submission directory. Requires `abilities.seenAt`.
    */
   readonly seenAt?: string
-  /** Directories that the task's links point into. A sandbox or image shows them read-only. */
+  /**
+   * Real paths that the task's links point into. A sandbox, view or image shows them read-only at
+   * the same paths.
+   */
   readonly readOnly?: readonly string[]
   /** The image in which the task runs. */
   readonly image?: TaskImage
@@ -316,6 +319,11 @@ export type DriverKind =
 export interface TaskEntry {
   /** Arguments to prepend to the command. */
   readonly prefix: readonly string[]
+  /**
+   * Arguments that follow `prefix` and enter the task's image. Programs between the two are those
+   * of the host.
+   */
+  readonly imagePrefix?: readonly string[]
   readonly environment: Readonly<Record<string, string>>
   readonly cwd: string
 }

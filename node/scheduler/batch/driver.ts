@@ -24,6 +24,7 @@ import {
   type SubmitRefusal,
   type TaskEntry,
 } from '../driver.ts'
+import { checkImage } from '../processes/image-command.ts'
 import { checkSeenAt } from '../processes/sandbox.ts'
 import { openStarter } from '../processes/starter.ts'
 import { readStart } from '../processes/task-records.ts'
@@ -458,7 +459,9 @@ export class BatchDriver implements Driver {
     return { text, path }
   }
 
-  #checkView({ seenAt }: Submission): string | undefined {
+  #checkView(submission: Submission): string | undefined {
+    const { seenAt } = submission
+    if (submission.image) return checkImage(submission)
     if (seenAt === undefined) return undefined
     return this.abilities.seenAt
       ? checkSeenAt(seenAt)

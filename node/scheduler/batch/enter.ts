@@ -6,12 +6,11 @@ import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import type { ControlRefusal, Submission, TaskEntry } from '../driver.ts'
 import { accountArguments } from '../processes/switch-account.ts'
 import { renamedVariables } from '../processes/task-variables.ts'
-import { taskEnvironment } from '../tranche-store.ts'
 import type { BatchShell, SchedulerDialect } from './dialect.ts'
 import { execArguments } from './exec-channel.ts'
 import { requireSuccess } from './shell.ts'
 import type { BatchTask } from './task-state.ts'
-import { viewArguments } from './view.ts'
+import { taskStart } from './view.ts'
 
 export async function enterBatchTask(
   { dialect, shell }: { readonly dialect: SchedulerDialect; readonly shell: BatchShell },
@@ -29,10 +28,12 @@ export async function enterBatchTask(
   if (task.status.kind !== 'running') {
     return refuse({ reason: 'state', words: 'the task is not running' })
   }
-  const view = viewArguments(submission.seenAt)
+  const start = taskStart(submission, task.taskIndex)
+  const view = submission.image ? [] : start.prefix
+  const imagePart = submission.image && { imagePrefix: start.prefix }
   if (!dialect.enter) {
     const prefix = [...execArguments(task.base, submission.account), ...view]
-    return ok({ prefix, environment: shell.environment, cwd: '/' })
+    return ok({ prefix, ...imagePart, environment: shell.environment, cwd: '/' })
   }
   const { directory } = submission.tasks[task.position]!
   const position = submission.tasks.length > 1 ? task.jobPosition : undefined
@@ -46,7 +47,9 @@ export async function enterBatchTask(
     at,
     signal,
   )
-  const own = renamedVariables(taskEnvironment(submission, task.taskIndex))
+  const own = submission.image
+    ? { variables: start.variables, prefix: [] }
+    : renamedVariables(start.variables)
   return ok({
     prefix: [
       ...accountArguments(submission.account),
@@ -55,6 +58,7 @@ export async function enterBatchTask(
       ...own.prefix,
       ...view,
     ],
+    ...imagePart,
     environment: { ...shell.environment, ...own.variables },
     cwd: '/',
   })

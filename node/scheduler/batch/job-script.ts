@@ -7,9 +7,8 @@
 
 import type { Submission } from '../driver.ts'
 import { quote } from '../processes/quote.ts'
-import { taskEnvironment } from '../tranche-store.ts'
 import { acceptExecRequest, waitForWakeup } from './exec-channel.ts'
-import { viewArguments } from './view.ts'
+import { taskStart } from './view.ts'
 
 // Task records are named <directory>/.gridnode/<tag>, with these extensions:
 //   .start   `start JOB POSITION`, where POSITION is that of the job that runs the task
@@ -432,7 +431,7 @@ trap 'interrupted=1' HUP QUIT USR2 ALRM XCPU`
 watcher=$!`
 
 function exports(submission: Submission): string {
-  return Object.entries(taskEnvironment(submission, 0))
+  return Object.entries(taskStart(submission, 0).variables)
     .filter(([name]) => name !== 'GRIDNODE_TASK_ID')
     .map(([name, value]) => `export ${name}=${quote(value)}`)
     .join('\n')
@@ -440,7 +439,7 @@ function exports(submission: Submission): string {
 
 /** Returns the command that runs in the task's directory, subject to the walltime. */
 function taskArguments(submission: Submission): readonly string[] {
-  return [...viewArguments(submission.seenAt), ...submission.command]
+  return [...taskStart(submission, 0).prefix, ...submission.command]
 }
 
 /** Returns the job name by which a submission is looked up: `gn-<tag>`. */

@@ -9,24 +9,50 @@
 // the home directory. Signals for the task would terminate bubblewrap, so it ignores them all
 // (signal-shield.ts).
 
+import type { Submission } from '../driver.ts'
+import { imageEntry } from '../processes/image-command.ts'
 import { quote } from '../processes/quote.ts'
-import { noRestoreToolMessage, restoringArguments } from '../processes/signal-shield.ts'
+import { restoreTaskSignals, taskSignals } from '../processes/signal-shield.ts'
+import type { RenamedVariables } from '../processes/task-variables.ts'
+import { taskEnvironment } from '../tranche-store.ts'
 
-/** Returns the argument prefix for a task's command, which must start in the task directory. */
-export function viewArguments(seenAt: string | undefined): readonly string[] {
-  return seenAt === undefined ? [] : ['sh', '-c', viewProgram, 'gridnode-view', seenAt]
+/** Returns the variables and the argument prefix with which a task enters its image or view. */
+export function taskStart(submission: Submission, taskIndex: number): RenamedVariables {
+  const variables = taskEnvironment(submission, taskIndex)
+  return submission.image
+    ? imageEntry(submission, variables)
+    : { variables, prefix: viewArguments(submission.seenAt, submission.readOnly) }
 }
 
-const signals = ['HUP', 'INT', 'QUIT', 'USR1', 'USR2', 'ALRM', 'TERM', 'XCPU']
+/** Returns the argument prefix for a task's command, which must start in the task directory. */
+export function viewArguments(
+  seenAt: string | undefined,
+  readOnly: readonly string[] = [],
+): readonly string[] {
+  if (seenAt === undefined) return []
+  // The steps of a task inherit the variable when they enter the view.
+  const paths = quote(readOnly.map(quote).join(' '))
+  const exported = readOnly.length === 0 ? '' : `export GRIDNODE_READ_ONLY=${paths}\n`
+  return ['sh', '-c', `${exported}${viewProgram}`, 'gridnode-view', seenAt]
+}
 
-/** Compute nodes may differ, so each node probes for an available tool. */
-const restoreSignals = restoringArguments(signals)
-  .map(([program, ...args]) => {
-    const command = `"$gn_tool" ${args.map(quote).join(' ')}`
-    return `if gn_tool=$(command -v ${program}) && ${command} true 2>/dev/null
-then set -- ${command} "$@"`
-  })
-  .join('\nel')
+/**
+ * Mounts the directories in GRIDNODE_READ_ONLY read-only [DATA-11]. A directory below an ancestor
+ * that is only searchable belongs to another account, and is protected by its file modes alone. One
+ * that contains the view's path stays as it is, because its mount would cover the view.
+ */
+const mountReadOnly = `gn_protect() {
+  case $gn_seen/ in "$gn_known"/*) return 1 ;; esac
+  case $gn_known in "$gn_seen"/*) return 0 ;; esac
+  gn_top=\${gn_known%/*}
+  while [ -n "$gn_top" ]; do
+    [ -r "$gn_top" ] || return 1
+    gn_top=\${gn_top%/*}
+  done
+}
+eval "for gn_known in $GRIDNODE_READ_ONLY; do"'
+  ! gn_protect || set -- --ro-bind "$gn_known" "$gn_known" "$@"
+done'`
 
 /**
  * Relative to the task directory. If it exists, the task writes an srun wrapper to `.gridnode/bin`.
@@ -52,10 +78,10 @@ fi`
 export const viewProgram = `gn_seen=$1 gn_here=$(pwd -P)
 shift
 gn_path=$PATH PATH=\${GRIDNODE_HOST_PATH:-$PATH}
-${restoreSignals}
-else echo 'gridnode: the task cannot start: ${noRestoreToolMessage}' >&2; exit 125; fi
+${restoreTaskSignals}
 set -- --chdir "$gn_seen" --setenv PATH "$gn_path" --setenv GRIDNODE_VIEW_OF "$gn_here" -- "$@"
 ${mountSrunWrapper}
+${mountReadOnly}
 gn_base=$gn_seen
 until [ -z "$gn_base" ] || [ -x "$gn_base/." ]; do gn_base=\${gn_base%/*}; done
 set -- --bind "$gn_here" "$gn_seen" "$@"
@@ -72,14 +98,14 @@ while :; do
     set -- --tmpfs "$gn_top" "$@"
   elif [ "$gn_top" != "$gn_seen" ] && [ ! -r "$gn_top" ] &&
     ! bwrap --dev-bind / / --bind "$gn_below" "$gn_below" true 2>/dev/null; then
-    for gn_known in "$gn_seen" "$gn_here" "$HOME"; do
+    eval 'for gn_known in "$gn_seen" "$gn_here" "$HOME" '"$GRIDNODE_READ_ONLY"'; do
       case $gn_known in "$gn_top"/*) ;; *) continue ;; esac
       gn_next=\${gn_known#"$gn_top"/} gn_next=$gn_top/\${gn_next%%/*}
       set -- --dev-bind-try "$gn_next" "$gn_next" "$@"
-    done
+    done'
     set -- --tmpfs "$gn_top" "$@"
   fi
   gn_below=$gn_top gn_top=\${gn_top%/*}
 done
-trap '' ${signals.join(' ')}
+trap '' ${taskSignals.join(' ')}
 exec bwrap \${GRIDNODE_USERNS_FD:+--userns "$GRIDNODE_USERNS_FD"} --die-with-parent "$@"`

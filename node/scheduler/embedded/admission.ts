@@ -1,7 +1,8 @@
 // Checks a submission against the limits and abilities of the embedded executor.
 
 import type { Abilities, Submission, SubmitRefusal } from '../driver.ts'
-import { checkSeenAt } from '../processes/sandbox.ts'
+import { checkImage } from '../processes/image-command.ts'
+import { checkSeenAt, type SandboxOptions } from '../processes/sandbox.ts'
 import { checkSubmission } from '../tranche-store.ts'
 import { queueName, type EmbeddedConfig } from './config.ts'
 import type { TaskQueue } from './queue.ts'
@@ -11,11 +12,12 @@ const tasksQueuedMaxDefault = 100_000
 interface Executor {
   readonly config: EmbeddedConfig
   readonly abilities: Abilities
+  readonly sandbox: SandboxOptions | undefined
 }
 
 /** Returns why the submission is rejected, or undefined if it is accepted. */
 export function submitRefusal(
-  { config, abilities }: Executor,
+  { config, abilities, sandbox }: Executor,
   taskQueue: TaskQueue,
   submission: Submission,
 ): SubmitRefusal | undefined {
@@ -27,7 +29,7 @@ export function submitRefusal(
     const words = `unknown queue ${submission.queue}: the only queue is ${queue}`
     return { reason: 'queueUnknown', words }
   }
-  const unsupported = missingAbility(abilities, submission)
+  const unsupported = missingAbility(abilities, submission) ?? checkImage(submission, sandbox)
   if (unsupported !== undefined) return { reason: 'refused', words: unsupported }
   const checks: readonly [unit: string, limit: number, requested: number][] = [
     ['cores', config.cores, coresPerTask],
@@ -45,11 +47,14 @@ export function submitRefusal(
   return { reason: 'full', words }
 }
 
-function missingAbility(abilities: Abilities, { seenAt, account }: Submission): string | undefined {
+function missingAbility(
+  abilities: Abilities,
+  { seenAt, account, image }: Submission,
+): string | undefined {
   if (account !== undefined && !abilities.accounts) {
     return `cannot run as account ${account.name}: the daemon must run as root and use the sandbox`
   }
-  if (seenAt === undefined) return undefined
+  if (seenAt === undefined || image) return undefined
   return abilities.seenAt
     ? checkSeenAt(seenAt)
     : 'cannot mount the task directory at the submission path: no sandbox is available'

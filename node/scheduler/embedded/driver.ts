@@ -185,7 +185,9 @@ export class EmbeddedDriver implements Driver {
     const session = this.#ready(signal)
     const { tag } = submission
     if (session.taskQueue.tranches.has(tag)) return ok({ localId: tag })
-    const refusal = submitRefusal(this, session.taskQueue, submission)
+    const { config, abilities } = this
+    const executor = { config, abilities, sandbox: this.#isolation?.sandbox }
+    const refusal = submitRefusal(executor, session.taskQueue, submission)
     if (refusal) return refuse(refusal)
     const sequence = ++session.sequence
     session.store.save({ sequence, submission, note: { forgotten: false } })

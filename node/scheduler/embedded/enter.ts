@@ -6,6 +6,7 @@ import { existsSync, readlinkSync } from 'node:fs'
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import { clock } from '../../system/clock.ts'
 import type { ControlRefusal, TaskEntry } from '../driver.ts'
+import { imageEntry } from '../processes/image-command.ts'
 import { readDescendants, readProcess } from '../processes/process-table.ts'
 import type { SandboxOptions } from '../processes/sandbox.ts'
 import { accountArguments } from '../processes/switch-account.ts'
@@ -45,7 +46,12 @@ export async function enterTask(
   await awaitProcesses(task)
   if (!isRunning(task)) return refuse({ reason: 'state', words: 'the task is not running' })
   const own = taskEnvironment(submission, task.taskIndex)
-  if (!sandbox) return ok({ prefix: [], environment: { ...inherited, ...own }, cwd: directory })
+  const image = submission.image && imageEntry(submission, own, sandbox)
+  const imagePart = image && { imagePrefix: image.prefix }
+  if (!sandbox) {
+    const environment = { ...inherited, ...(image?.variables ?? own) }
+    return ok({ prefix: [], ...imagePart, environment, cwd: directory })
+  }
   const inside = await insideOf(task, signal)
   // The task has finished, and its supervisor may be running another task.
   if (inside === undefined || existsSync(`${task.base}.end`)) {
@@ -62,13 +68,13 @@ export async function enterTask(
         ...(isRoot ? ['--bounding-set=-all'] : []),
         '--',
       ]
-  const { variables, prefix } = renamedForSandbox(own)
+  const { variables, prefix } = image ? { ...image, prefix: [] } : renamedForSandbox(own)
   const changeDirectory = [
     'sh',
     '-c',
     'cd "$1" && shift && exec "$@"',
     'gridnode-enter',
-    submission.seenAt ?? directory,
+    image ? directory : (submission.seenAt ?? directory),
   ]
   return ok({
     prefix: [
@@ -84,6 +90,7 @@ export async function enterTask(
       ...changeDirectory,
       ...prefix,
     ],
+    ...imagePart,
     environment: { ...inherited, ...variables, HOME: '/tmp', TMPDIR: '/tmp' },
     cwd: '/',
   })

@@ -9,6 +9,7 @@ import { accessSync, constants, mkdirSync, statSync } from 'node:fs'
 import { basename, dirname, isAbsolute, join } from 'node:path'
 import { clock } from '../../system/clock.ts'
 import type { Limits } from '../processes/halt.ts'
+import { imageEntry } from '../processes/image-command.ts'
 import type { MemoryGroups } from '../processes/memory-groups.ts'
 import { quote } from '../processes/quote.ts'
 import {
@@ -53,7 +54,11 @@ export function launch(launcher: Launcher, task: Task): void {
   const { submission } = task.tranche
   prepareTask(launcher, task)
   const own = taskEnvironment(submission, task.taskIndex)
-  const { variables, prefix } = sandbox ? renamedForSandbox(own) : { variables: own, prefix: [] }
+  const { variables, prefix } = submission.image
+    ? imageEntry(submission, own, sandbox)
+    : sandbox
+      ? renamedForSandbox(own)
+      : { variables: own, prefix: [] }
   const wrapper = wrapperOf(launcher, task)
   const command = [...prefix, ...escapeAssignment(submission.command)]
   const settings = {
@@ -63,7 +68,7 @@ export function launch(launcher: Launcher, task: Task): void {
     wrapper,
     command:
       wrapper === ''
-        ? resolveProgram(command, own['PATH'] ?? launcher.environment['PATH'])
+        ? resolveProgram(command, variables['PATH'] ?? launcher.environment['PATH'])
         : command,
   } as const
   task.tranche.startRequests++
@@ -184,8 +189,8 @@ function prepareTask({ sandbox, groups }: Launcher, task: Task): void {
 /** Returns the command prefix that sets up the sandbox and the task's account. */
 function wrapperOf({ sandbox }: Launcher, { tranche: { submission }, directory }: Task): string {
   if (!sandbox) return ''
-  const { seenAt, account } = submission
-  const task = { directory, seenAt, account }
+  const { seenAt, account, readOnly, image } = submission
+  const task = { directory, seenAt, account, readOnly, image }
   return shellText([...sandboxArguments(sandbox, task), ...streamArguments(task)], directory)
 }
 

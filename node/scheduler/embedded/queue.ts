@@ -112,12 +112,14 @@ export function addTranche(
 }
 
 function areAlike(a: Submission, b: Submission): boolean {
-  const parts = ({ command, environment, resources, account, seenAt }: Submission): unknown => [
-    command,
-    environment,
-    resources,
-    account,
-    seenAt,
+  const parts = (one: Submission): unknown => [
+    one.command,
+    one.environment,
+    one.resources,
+    one.account,
+    one.seenAt,
+    one.readOnly,
+    one.image,
   ]
   return isDeepStrictEqual(parts(a), parts(b))
 }

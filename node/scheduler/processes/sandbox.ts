@@ -14,8 +14,10 @@
 import { accessSync, constants, existsSync, lstatSync, readdirSync, readlinkSync } from 'node:fs'
 import { dirname, join, normalize, relative, sep } from 'node:path'
 import { messageOf } from '../../system/failure.ts'
-import { SchedulerFailure, type LocalAccount } from '../driver.ts'
+import { SchedulerFailure, type LocalAccount, type TaskImage } from '../driver.ts'
 import { run } from './exec.ts'
+import { changeRootArguments } from './image-entry.ts'
+import { imageMounts } from './image-mounts.ts'
 import { ignoringArguments, noRestoreToolMessage, restoringArguments } from './signal-shield.ts'
 import { accountArguments } from './switch-account.ts'
 
@@ -33,13 +35,20 @@ export interface SandboxOptions {
   readonly before?: readonly string[]
   /** Command prefix that restores the default SIGTERM action. Set by `openSandbox`. */
   readonly restore?: readonly string[]
+  /** Command prefix that enters an image. Set by `openSandbox` if it works. */
+  readonly changeRoot?: readonly string[]
 }
 
 export interface Sandboxed {
   readonly directory: string
   readonly seenAt?: string | undefined
   readonly account?: LocalAccount | undefined
+  readonly readOnly?: readonly string[] | undefined
+  readonly image?: TaskImage | undefined
 }
+
+/** The path in the sandbox at which a task's image is mounted. */
+export const sandboxImageRoot = '/.gridnode-image'
 
 const hiddenAlways = ['/home', '/root', '/var/tmp']
 /**
@@ -135,9 +144,20 @@ async function probe(options: SandboxOptions): Promise<OpenedSandbox> {
   if (error !== undefined) return { error }
   for (const restore of restoringArguments(shielded)) {
     const works = (await commandError([...empty, ...restore, 'true'])) === undefined
-    if (works) return { sandbox: { ...options, restore } }
+    if (works) return { sandbox: { ...options, restore, ...(await probeChangeRoot(empty)) } }
   }
   return { error: noRestoreToolMessage }
+}
+
+/** Returns the first program that can change the root directory inside the sandbox. */
+async function probeChangeRoot(
+  sandbox: readonly string[],
+): Promise<Pick<SandboxOptions, 'changeRoot'>> {
+  for (const changeRoot of changeRootArguments) {
+    const error = await commandError([...sandbox, ...changeRoot, '/', '/', 'true'])
+    if (error === undefined) return { changeRoot }
+  }
+  return {}
 }
 
 async function commandError(argv: readonly string[]): Promise<string | undefined> {
@@ -197,14 +217,16 @@ export function sandboxArguments(options: SandboxOptions, task: Sandboxed): stri
  * of the task's account. Other users may not have access to the directory, and the task may have
  * replaced the streams with symbolic links.
  */
-export function streamArguments({ account, directory, seenAt }: Sandboxed): string[] {
+export function streamArguments({ account, directory, seenAt, image }: Sandboxed): string[] {
   if (!account) return []
   const script = 'cd "$1" && shift && exec "$@" >>.gridnode/stdout 2>>.gridnode/stderr'
-  return ['sh', '-c', script, 'gridnode-streams', seenAt ?? directory]
+  return ['sh', '-c', script, 'gridnode-streams', image ? directory : (seenAt ?? directory)]
 }
 
 function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>): string[] {
-  const { directory, seenAt } = task
+  const { directory, image } = task
+  // With an image, these are mounted only inside it.
+  const { seenAt, readOnly = [] } = image ? {} : task
   // Directories below /tmp or another hidden directory are hidden along with it.
   const isRoot = process.getuid?.() === 0 && !task.account
   const fromRoot = isRoot ? [hiddenFromRoot] : []
@@ -237,7 +259,7 @@ function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>):
   const mountPoints =
     directory === undefined ? [] : [directory, ...(seenAt === undefined ? [] : [normalize(seenAt)])]
   const empty = ['/tmp', ...hidden]
-  const closed = [...hidden, ...mountPoints].flatMap((path) =>
+  const closed = [...hidden, ...mountPoints, ...readOnly].flatMap((path) =>
     empty.some((one) => isBelow(path, one)) ? [] : (unreadableAncestor(path) ?? []),
   )
   const missing = mountPoints.flatMap((path) => baseToRebuild(path, empty) ?? [])
@@ -272,7 +294,16 @@ function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>):
     ...readable(options.show.filter(inTmp)),
     ...covered.flatMap((path) => ['--tmpfs', path]),
     ...readable(shown.filter((one) => covered.some((path) => isBelow(one, path)))),
-    ...mountPoints.flatMap((path) => [...parentArguments(path, roots), '--bind', directory!, path]),
+    // Outer paths come first, because they would cover inner ones.
+    ...[...readOnly, ...mountPoints]
+      .sort((a, b) => a.length - b.length)
+      .flatMap((path) => [
+        ...parentArguments(path, roots),
+        ...(mountPoints.includes(path) ? ['--bind', directory!, path] : ['--ro-bind', path, path]),
+      ]),
+    ...(image && directory !== undefined
+      ? imageMounts({ ...task, image, directory }, { root: sandboxImageRoot, isSandboxed: true })
+      : []),
     ...(directory === undefined || task.account ? [] : ['--chdir', seenAt ?? directory]),
     '--setenv',
     'HOME',

@@ -5,6 +5,8 @@
 // A shell cannot restore a signal that was ignored when it started. env(1) can, since coreutils
 // 8.31. Older systems use the system Python, which is always present on RHEL 8.
 
+import { quote } from './quote.ts'
+
 /** Returns the argument prefix that starts a command with these signals ignored. */
 export function ignoringArguments(signals: readonly string[]): string[] {
   return ['sh', '-c', `trap '' ${signals.join(' ')}; exec "$@"`, 'gridnode-shield']
@@ -45,3 +47,19 @@ export function restoringArguments(signals: readonly string[]): string[][] {
 
 export const noRestoreToolMessage =
   'neither env from coreutils 8.31 or later nor Python 3 is installed'
+
+/** Signals that a batch scheduler or a user may send to all processes of a task. */
+export const taskSignals = ['HUP', 'INT', 'QUIT', 'USR1', 'USR2', 'ALRM', 'TERM', 'XCPU']
+
+/**
+ * Shell code that prepends the program that restores `taskSignals` to the positional parameters.
+ * Compute nodes may differ, so each node probes for an available tool.
+ */
+export const restoreTaskSignals = `${restoringArguments(taskSignals)
+  .map(([program, ...args]) => {
+    const command = `"$gn_tool" ${args.map(quote).join(' ')}`
+    return `if gn_tool=$(command -v ${program}) && ${command} true 2>/dev/null
+then set -- ${command} "$@"`
+  })
+  .join('\nel')}
+else echo 'gridnode: the task cannot start: ${noRestoreToolMessage}' >&2; exit 125; fi`
