@@ -1,0 +1,61 @@
+// Computes the pieces of a job's inputs and of a task's results from the stored trees [PLACE-1].
+// They are only hints for placement, so a tree that cannot be read has none; the code that uses the
+// tree reports the error.
+
+import type { Hash } from '../../protocol/base/ids.ts'
+import {
+  dataListBytesMax,
+  dataListPath,
+  decodeDataList,
+  type DataList,
+} from '../../protocol/rules/jobs/data/data-list.ts'
+import type { Manifest } from '../../protocol/rules/jobs/manifest.ts'
+import {
+  piecesOf,
+  producedPieces,
+  type JobPieces,
+  type Piece,
+} from '../../protocol/rules/market/locality/pieces.ts'
+import { largeBytesMin } from '../../protocol/rules/market/locality/staged.ts'
+import type { ChunkStore } from '../staging/chunk-store.ts'
+import { StagingError } from '../staging/staging-error.ts'
+import { loadTree } from '../staging/stored-tree.ts'
+
+/** `owner` is the key of the job's owner. */
+export async function loadPieces(
+  store: ChunkStore,
+  tree: Hash,
+  owner: string,
+): Promise<JobPieces | undefined> {
+  const manifest = await manifestOf(store, tree)
+  return manifest && piecesOf({ manifest, dataList: await listOf(store, manifest), owner })
+}
+
+/** Returns the large files among the results of a task. */
+export async function resultPieces(
+  store: ChunkStore,
+  { tree, bytes }: { readonly tree: Hash; readonly bytes: number },
+  owner: string,
+): Promise<Piece[]> {
+  if (bytes < largeBytesMin) return []
+  const { files = [] } = (await manifestOf(store, tree)) ?? {}
+  return producedPieces({ files, owner }).filter((piece) => piece.bytes >= largeBytesMin)
+}
+
+async function manifestOf(store: ChunkStore, tree: Hash): Promise<Manifest | undefined> {
+  try {
+    return (await loadTree(store, tree)).manifest
+  } catch (error) {
+    if (error instanceof StagingError) return undefined
+    throw error
+  }
+}
+
+async function listOf(store: ChunkStore, { files }: Manifest): Promise<DataList | undefined> {
+  const file = files.find(({ path }) => path === dataListPath)
+  if (!file || file.sizeBytes > dataListBytesMax) return undefined
+  const chunks: Buffer[] = []
+  for (const hash of file.chunks) chunks.push((await store.read(hash)) ?? Buffer.alloc(0))
+  const list = decodeDataList(Buffer.concat(chunks))
+  return list.ok ? list.value : undefined
+}

@@ -1,0 +1,73 @@
+// Derives from a host's reports how far the staging of a tranche is, how fast the host fetches, and
+// which pieces it has [PLACE-1] [PLACE-2].
+
+import type { SiteName } from '../../../base/ids.ts'
+import type { StagedTransfer } from '../../../rules/market/locality/staged.ts'
+import { rateOf, rateSamplesMax } from '../../../rules/market/locality/transfer.ts'
+import type { EventOf } from '../../model/events.ts'
+import type { HomeTranche } from '../../model/home-records.ts'
+import type { SiteRates } from '../../model/locality-records.ts'
+import type { Report } from '../../model/messages.ts'
+import { change, type Turn } from '../../model/turn.ts'
+import { notePieces } from './site-pieces.ts'
+
+const noRates: SiteRates = { home: [], urls: [], isReporting: false }
+
+/** Handles the newest report of a live tranche. */
+export function noteStaging(turn: Turn, tranche: HomeTranche, report: Report): void {
+  const { view, now } = turn
+  for (const from of ['home', 'urls'] as const) {
+    const transfer = report.staged?.[from]
+    if (transfer) noteRate(turn, tranche.host, { from, of: tranche.id, transfer, isReported: true })
+  }
+  noteProgress(turn, tranche, report)
+  const pieces = view.get('jobPieces', tranche.job)
+  const hasRun = report.phase === 'running' || report.tasks.some((task) => task.started_ms > 0)
+  if (!pieces || !hasRun) return
+  if ((view.get('homeContracts', tranche.contract)?.stagedEpochMs ?? 0) > now) {
+    change(turn, 'homeContracts', tranche.contract, { stagedEpochMs: now })
+  }
+  // The pieces describe the latest merged inputs, which an earlier tranche does not have.
+  const merged = view.get('inherited', tranche.job)?.inputs
+  if (merged && merged.tree !== tranche.inputs?.tree) return
+  notePieces(turn, tranche.host, pieces.common)
+}
+
+/** [PLACE-2] Uses the home's own measurement for a released host, which reports none. */
+export function onInputsServed(turn: Turn, { contract, bytes, ms }: EventOf<'inputsServed'>): void {
+  const host = turn.view.get('homeContracts', contract)?.host
+  if (host === undefined || turn.view.get('siteRates', host)?.isReporting) return
+  const transfer = { bytes_done: bytes, bytes_total: bytes, ms }
+  noteRate(turn, host, { from: 'home', of: contract, transfer, isReported: false })
+}
+
+function noteRate(
+  { view }: Turn,
+  site: SiteName,
+  measured: {
+    readonly from: 'home' | 'urls'
+    readonly of: string
+    readonly transfer: StagedTransfer
+    readonly isReported: boolean
+  },
+): void {
+  const { from, of, transfer, isReported } = measured
+  const bytesPerMs = rateOf(transfer)
+  if (bytesPerMs === undefined) return
+  const known = view.get('siteRates', site) ?? noRates
+  const samples = [...known[from].filter((one) => one.of !== of), { of, bytesPerMs }]
+  const isReporting = isReported
+  view.put('siteRates', site, { ...known, [from]: samples.slice(-rateSamplesMax), isReporting })
+}
+
+function noteProgress({ view }: Turn, { id, job }: HomeTranche, { phase, staged }: Report): void {
+  const known = view.get('stagings', job) ?? {}
+  const isStaging = phase === 'staging'
+  if (isStaging ? !staged : !known[id]) return
+  const others = Object.entries(known).filter(
+    ([other]) => other !== id && view.get('homeTranches', other)?.state.kind === 'live',
+  )
+  const active = isStaging && staged ? [...others, [id, staged] as const] : others
+  if (active.length === 0) view.remove('stagings', job)
+  else view.put('stagings', job, Object.fromEntries(active))
+}

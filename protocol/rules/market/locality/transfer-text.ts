@@ -1,0 +1,33 @@
+// Formats transfers and staging progress for the commands and the web console.
+
+import { formatBytes, formatDuration } from '../../../base/units.ts'
+
+/** Formats the column TO MOVE: `0`, or `3.1 GiB, 40s`. */
+export function toMoveText({
+  transferBytes = 0,
+  transferSeconds = 0,
+}: {
+  readonly transferBytes?: number
+  readonly transferSeconds?: number
+}): string {
+  if (transferBytes === 0) return '0'
+  const time = transferSeconds === 0 ? '' : `, ${formatDuration(transferSeconds)}`
+  return `${formatBytes(transferBytes)}${time}`
+}
+
+/** Formats progress such as `fetching 1.2 of 3.1 GiB`. */
+export function stagingText({
+  bytesDone,
+  bytesTotal,
+  unpacking,
+}: {
+  readonly bytesDone: number
+  readonly bytesTotal: number
+  readonly unpacking?: true
+}): string {
+  const [done, total] = [formatBytes(bytesDone), formatBytes(bytesTotal)]
+  const [number, unit] = done.split(' ')
+  const fetching = `fetching ${total.endsWith(` ${unit}`) ? number : done} of ${total}`
+  const parts = bytesDone < bytesTotal ? [fetching] : []
+  return [...parts, ...(unpacking ? ['unpacking the image'] : [])].join(', ')
+}
