@@ -30,7 +30,8 @@ export const quote: Command = {
   notes:
     'AT MOST is the amount that would be reserved; the charge cannot exceed it. TYPICAL is the ' +
     'cost if the tasks run as long as those of your earlier jobs with this name. DONE BY ' +
-    'assumes the full walltime. * marks the plan that is used by default. A plan is valid for ' +
+    'assumes the full walltime. TO MOVE is the part of large inputs that the sites must fetch ' +
+    'first; STARTS includes that time. * marks the plan that is used by default. A plan is valid for ' +
     'ten minutes.\n\nExit codes: 0 plans are available, 1 no plan is available, 2 usage error, ' +
     '3 the daemon is not running.',
   run: runQuote,

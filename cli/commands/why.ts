@@ -3,6 +3,7 @@
 import type { WhyResponse, WhyRow } from '../../node/http/api/jobs.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
 import { formatDuration } from '../../protocol/base/units.ts'
+import { toMoveText } from '../../protocol/rules/market/locality/transfer-text.ts'
 import { numberOption } from '../base/arguments.ts'
 import { wrap, type Command, type Context } from '../base/command.ts'
 import { exitCodes, failure, usageFailure } from '../base/failure.ts'
@@ -28,7 +29,10 @@ export const why: Command = {
     ['gridnode why 3f2a', 'show the bids, refusals and awards of a job'],
     ["gridnode why 3f2a --json | jq '.rounds[-1].rows'", 'print the last round as JSON'],
   ],
-  notes: "See 'gridnode help reasons' for the meaning of each reason.",
+  notes:
+    'For a job with 16 MiB of inputs or more, TO MOVE shows what a site must fetch first and ' +
+    'the estimated time, which START and DONE IN include. ' +
+    "See 'gridnode help reasons' for the meaning of each reason.",
   run: runWhy,
 }
 
@@ -89,6 +93,7 @@ function rowsText(context: Context, rows: readonly WhyRow[]): string {
     .filter((row) => row.verdict !== 'bid')
     .toSorted((a, b) => compareBytes(a.site, b.site))
   const layout = { width: terminal.out.columns(), style, indent: 2 }
+  const hasTransfer = bids.some((row) => row.transferBytes !== undefined)
   let text = ''
   if (bids.length > 0) {
     text += table(
@@ -97,6 +102,7 @@ function rowsText(context: Context, rows: readonly WhyRow[]): string {
         { title: 'BIDDER', shrinkTo: 10 },
         { title: 'SLOTS', align: 'right' },
         { title: 'TASK PRICE', align: 'right' },
+        ...(hasTransfer ? [{ title: 'TO MOVE', align: 'right' } as const] : []),
         { title: 'START', align: 'right' },
         { title: 'DONE IN', align: 'right' },
         { title: 'AWARDED', align: 'right' },
@@ -106,6 +112,7 @@ function rowsText(context: Context, rows: readonly WhyRow[]): string {
         row.site,
         row.slots === undefined ? '' : String(row.slots),
         row.taskPrice === undefined ? '' : credits(row.taskPrice),
+        ...(hasTransfer ? [toMoveText(row)] : []),
         startText(row.startInSeconds),
         row.completionInSeconds === undefined ? '' : formatDuration(row.completionInSeconds),
         row.awardedTasks === undefined ? '' : String(row.awardedTasks),

@@ -3,6 +3,7 @@
 
 import type { JobDetail, JobEvent, JobSummary } from '../../node/http/api/jobs.ts'
 import { formatBytes, formatDuration } from '../../protocol/base/units.ts'
+import { stagingText } from '../../protocol/rules/market/locality/transfer-text.ts'
 import { wrap, type Context } from '../base/command.ts'
 import { CommandFailure, exitCodes, messageOf } from '../base/failure.ts'
 import { credits, inLocalTime, plural, printable } from '../base/output.ts'
@@ -154,11 +155,11 @@ async function showEvent(context: Context, event: JobEvent, display: Display): P
   }
   switch (event.kind) {
     case 'state': {
-      const { state, tasks, spent } = event.summary
+      const { state, tasks, spent, staging } = event.summary
       printState(terminal, display, event.summary)
       const running = tasks.running > 0 ? `, ${tasks.running} running` : ''
       display.status =
-        `${bar(tasks.done, tasks.total, 22)} ${state}, ` +
+        `${bar(tasks.done, tasks.total, 22)} ${staging ? stagingText(staging) : state}, ` +
         `${tasks.done}/${tasks.total} done${running}, ${credits(spent)} cr`
       return showStatus(context, display)
     }

@@ -30,6 +30,7 @@ const reasons: Readonly<Record<Reason, string>> = {
   frozen: 'the site is proven to have misbehaved (gridnode evidence)',
   too_late: 'according to the bid, --deadline or --start-by is missed',
   too_dear: 'the bid exceeds --max-price',
+  slow_transfer: 'other sites finish before this one has the inputs',
   too_many_sites: 'the job already uses as many sites as --max-sites allows',
   withdrew: 'the site won, but then declined or did not respond',
 }

@@ -1,7 +1,7 @@
 // Formats a site's response to a call for bids as one line.
 
 import type { WhyRow } from '../../node/http/api/jobs.ts'
-import { formatDuration } from '../../protocol/base/units.ts'
+import { formatBytes, formatDuration } from '../../protocol/base/units.ts'
 import { credits, plural } from '../base/output.ts'
 
 const verdicts: Readonly<Record<WhyRow['verdict'], string>> = {
@@ -19,6 +19,7 @@ export function bidText(row: WhyRow): string {
   const parts: string[] = []
   if (row.slots !== undefined) parts.push(plural(row.slots, 'slot'))
   if (row.taskPrice !== undefined) parts.push(`${credits(row.taskPrice)} cr per task`)
+  if (row.transferSeconds) parts.push(`${formatBytes(row.transferBytes ?? 0)} to move`)
   if (row.startInSeconds !== undefined) parts.push(`start ${inSeconds(row.startInSeconds)}`)
   if (row.completionInSeconds !== undefined) {
     parts.push(`done ${inSeconds(row.completionInSeconds)}`)

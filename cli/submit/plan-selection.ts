@@ -50,12 +50,13 @@ export function quotedTimes(options: JobOptions): string {
 
 export function requestQuote(
   context: Context,
-  { document, constraints, times }: QuotedJob,
+  { document, constraints, times, pieces }: QuotedJob,
 ): Promise<QuoteResponse> {
   return context.client().post<QuoteResponse>('/v1/quotes', {
     job: unshape(document),
     wishes: unshape(constraints),
     ...(times !== '' && { times }),
+    ...(pieces && { pieces }),
   })
 }
 

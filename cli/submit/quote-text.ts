@@ -4,6 +4,8 @@ import type { PlanRow, QuotedSite, QuoteResponse } from '../../node/http/api/quo
 import { formatBytes, formatCredits, formatDuration } from '../../protocol/base/units.ts'
 import type { Constraints } from '../../protocol/rules/jobs/constraints.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
+import type { JobPieces } from '../../protocol/rules/market/locality/pieces.ts'
+import { toMoveText } from '../../protocol/rules/market/locality/transfer-text.ts'
 import { siteCountsText } from '../../protocol/rules/market/site-counts.ts'
 import { wrap, type Context } from '../base/command.ts'
 import { failure } from '../base/failure.ts'
@@ -18,6 +20,8 @@ export interface QuotedJob {
   readonly constraints: Constraints
   /** The time constraints as the user specified them. */
   readonly times: string
+  /** Identifies large inputs, so that the quote reflects which sites have them. */
+  readonly pieces?: JobPieces | undefined
 }
 
 /** Formats the job size, such as `8 tasks, each 4 cores, 1 GiB, 1 GPU, at most 2h`. */
@@ -40,10 +44,12 @@ export function plansText(context: Context, response: QuoteResponse, all: boolea
   } = context
   const rows = all ? response.plans : response.plans.slice(0, response.shown)
   const now = response.madeEpochMs
+  const hasTransfer = rows.some((row) => row.transferBytes !== undefined)
   const text = table(
     [
       { title: '#', align: 'right' },
       { title: 'SITES', shrinkTo: 20 },
+      ...(hasTransfer ? [{ title: 'TO MOVE', align: 'right' } as const] : []),
       { title: 'STARTS' },
       { title: 'DONE BY', align: 'right' },
       { title: 'AT MOST', align: 'right' },
@@ -52,6 +58,7 @@ export function plansText(context: Context, response: QuoteResponse, all: boolea
     rows.map((row) => [
       `${row.best ? '* ' : ''}${row.number}`,
       row.sites.map(({ site }) => site).join(' + '),
+      ...(hasTransfer ? [toMoveText(row)] : []),
       startText(row, now),
       clockText(row.doneEpochMs, now),
       inCents(row.atMost),

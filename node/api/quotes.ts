@@ -6,6 +6,7 @@ import type { Quoted, QuotedPlan } from '../../protocol/machine/model/quote-reco
 import type { Self } from '../../protocol/machine/model/tables.ts'
 import type { Constraints } from '../../protocol/rules/jobs/constraints.ts'
 import { tasksOf, type JobDocument } from '../../protocol/rules/jobs/job.ts'
+import { unknownPieces, type JobPieces } from '../../protocol/rules/market/locality/pieces.ts'
 import { quoteKey } from '../../protocol/rules/market/quote-key.ts'
 import type { PlanRow, QuoteResponse } from '../http/api/quotes.ts'
 import { refused, type Reply } from '../http/refusal.ts'
@@ -19,7 +20,12 @@ import { checkJobDocument } from './submission.ts'
 
 export interface Quotes {
   /** Requests a new quote [QUOTE-4]. */
-  request(document: JobDocument, constraints: Constraints, times?: string): Reply<QuoteResponse>
+  request(
+    document: JobDocument,
+    constraints: Constraints,
+    times?: string,
+    pieces?: JobPieces,
+  ): Reply<QuoteResponse>
   /** Returns the newest cached quote with this key. */
   cached(key: Hash): Reply<QuoteResponse>
 }
@@ -50,7 +56,7 @@ export function openQuotes({
     }
   }
   return {
-    async request(document, constraints, times) {
+    async request(document, constraints, times, pieces = unknownPieces(document)) {
       const tasks = tasksOf(document)
       if (!tasks.ok) return refused('malformed', `${tasks.refusal.reason}: ${tasks.refusal.detail}`)
       const invalid = checkJobDocument({ self, loop }, document)
@@ -62,7 +68,12 @@ export function openQuotes({
         )
       }
       const result = await watchers.request((request) =>
-        loop.push({ kind: 'quoteRequested', request, document: { ...document, ...constraints } }),
+        loop.push({
+          kind: 'quoteRequested',
+          request,
+          document: { ...document, ...constraints },
+          ...(pieces && { pieces }),
+        }),
       )
       if (result.kind !== 'quoted') return refusalOf(result)
       const key = quoteKey(document, constraints, times)
@@ -99,7 +110,12 @@ function quoteResponse(quoted: Quoted, key: Hash): QuoteResponse {
     tasks: quoted.tasks,
     budget: String(quoted.budget),
     plans: quoted.plans.map((plan, at) =>
-      planRow(plan, { at, now: beginsEpochMs ?? now, isBest: at === quoted.best }),
+      planRow(plan, {
+        at,
+        now: beginsEpochMs ?? now,
+        isBest: at === quoted.best,
+        entries: quoted.entries,
+      }),
     ),
     shown: quoted.shown,
     all: quoted.all,
@@ -119,17 +135,27 @@ function planRow(
     at,
     now,
     isBest,
+    entries,
   }: {
     readonly at: number
     readonly now: number
     readonly isBest: boolean
+    readonly entries: Quoted['entries']
   },
 ): PlanRow {
+  const transfers = plan.shares.flatMap(({ host }) => {
+    const entry = entries[host]
+    return (entry?.kind === 'bid' && entry.transfer) || []
+  })
   return {
     number: at + 1,
     sites: plan.shares.map(({ host: site, tasks }) => ({ site, tasks })),
     startsEpochMs: now + plan.startSeconds * 1_000,
     doneEpochMs: now + plan.doneSeconds * 1_000,
+    ...(transfers.length > 0 && {
+      transferBytes: transfers.reduce((sum, { bytes }) => sum + bytes, 0),
+      transferSeconds: Math.max(...transfers.map(({ seconds }) => seconds)),
+    }),
     atMost: String(plan.cost),
     ...(plan.usual !== undefined && { usually: String(plan.usual) }),
     ...(isBest && { best: true }),

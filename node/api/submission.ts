@@ -9,6 +9,7 @@ import { readJob, type JobDocument, type SignedJob } from '../../protocol/rules/
 import { readRequest, type JobRequest } from '../../protocol/rules/jobs/request.ts'
 import { compileRank, compileRequirement } from '../../protocol/rules/jobs/requirements.ts'
 import { inputsOwner, retainInputs } from '../home/home-work.ts'
+import { loadPieces } from '../home/job-pieces.ts'
 import type { SubmitResponse } from '../http/api/jobs.ts'
 import { refused, type ApiRefusal, type ApiRefused, type Reply } from '../http/refusal.ts'
 import type { Loop } from '../loop/loop.ts'
@@ -77,11 +78,13 @@ export async function submit(
       return stagingRefusal(error)
     }
   }
+  const pieces = inputs && (await loadPieces(chunks, inputs, document.key))
   const response = await watchers.request((request) =>
     loop.push({
       kind: 'jobSubmitted',
       request,
       job: job.value,
+      ...(pieces && { pieces }),
       ...(constraints.value && { alter: constraints.value }),
       ...(parts.self.tellsOwners && { usual: defaultNotifications(parts.directory, user) }),
     }),

@@ -17,6 +17,7 @@ import { loadPackedTree, packingOf, retainTree } from '../staging/stored-tree.ts
 import { fetchTree, type TransferProgress } from '../staging/transfer.ts'
 import { messageOf } from '../system/failure.ts'
 import type { Logger } from '../system/logger.ts'
+import { resultPieces } from './job-pieces.ts'
 
 export interface HomeParts {
   readonly site: string
@@ -85,7 +86,10 @@ export async function fetchResult(
         onProgress: (progress) => parts.onProgress(job, host, progress),
       })
     }
-    parts.loop.push({ kind: 'resultTaken', ...ids })
+    const result = { tree: treeHash, bytes: known?.report?.tree_bytes ?? 0 }
+    const key = get(parts.loop.tables, 'jobNotes', job)?.document.key ?? ''
+    const pieces = await resultPieces(parts.store, result, key)
+    parts.loop.push({ kind: 'resultTaken', ...ids, ...(pieces.length > 0 && { pieces }) })
   } catch (error) {
     if (signal.aborted) return
     const detail = messageOf(error)

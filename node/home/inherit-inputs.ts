@@ -33,6 +33,7 @@ import { StagingError } from '../staging/staging-error.ts'
 import { loadTree, storeTree } from '../staging/stored-tree.ts'
 import { messageOf } from '../system/failure.ts'
 import { inputsOwner, type HomeParts } from './home-work.ts'
+import { loadPieces } from './job-pieces.ts'
 
 type LayInputs = Extract<Effect, { kind: 'layInputs' }>
 
@@ -89,7 +90,8 @@ export async function mergeInputs(
     const tree = await storeTree(store, manifest, inputsOwner(job))
     const inputs = { tree, bytes: packedSizeOf(manifest) }
     const from = withParentOutputs(previous === undefined ? [] : (known?.from ?? []), left)
-    loop.push({ kind: 'inputsLaid', ...ids, inputs, past, from })
+    const pieces = await loadPieces(store, tree, document.key)
+    loop.push({ kind: 'inputsLaid', ...ids, inputs, past, from, ...(pieces && { pieces }) })
   } catch (error) {
     if (signal.aborted) return
     const detail = messageOf(error)

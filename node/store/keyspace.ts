@@ -34,6 +34,7 @@ type Volatile =
   | 'ownFigures'
   | 'tariffsByRates'
   | 'tariffsAsked'
+  | 'stagings'
 type StoredTable = Exclude<keyof CoreTables, Volatile>
 
 /** The store's own records: the layout version and the commit marks. */
@@ -130,6 +131,9 @@ const numbers: Readonly<Record<StoredTable, number>> = {
   reconciles: 55,
   payments: 56,
   rulings: 57,
+  jobPieces: 126,
+  sitePieces: 127,
+  siteRates: 128,
 }
 
 /** Tables that survive a restart, in order of their numbers. */

@@ -19,6 +19,7 @@ import { onClause } from './home/clause.ts'
 import { onEstimateRequested } from './home/estimate.ts'
 import { onCancelRequested, onJobSubmitted } from './home/jobs.ts'
 import { onHeartbeat } from './home/leases.ts'
+import { onInputsServed } from './home/locality/staging.ts'
 import { onHostUp, placeMarked, roundsSoon } from './home/placing.ts'
 import { onHeadShown, proveMarked } from './home/proofs.ts'
 import { onQuoteRequested } from './home/quotes.ts'
@@ -248,6 +249,8 @@ function route(turn: Turn, event: Event): void {
       return onInputsMerged(turn, event)
     case 'inputsNotLaid':
       return onInputsMergeFailed(turn, event)
+    case 'inputsServed':
+      return onInputsServed(turn, event)
     case 'resultTaken':
       return onResultTaken(turn, event)
     case 'resultFailed':

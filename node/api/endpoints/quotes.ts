@@ -4,6 +4,7 @@ import { ok } from '../../../protocol/base/outcome.ts'
 import { integer, optional, record, text } from '../../../protocol/base/shape.ts'
 import { constraintFields, constraintsShape } from '../../../protocol/rules/jobs/constraints.ts'
 import { jobDocumentShape, jobNoteBytesMax } from '../../../protocol/rules/jobs/job.ts'
+import { jobPiecesShape } from '../../../protocol/rules/market/locality/pieces.ts'
 import type { PreflightNote, PreflightResponse, QuoteResponse } from '../../http/api/quotes.ts'
 import { json, noParams } from '../../http/params.ts'
 import type { Reply } from '../../http/refusal.ts'
@@ -15,6 +16,8 @@ const quoteRequest = record({
   wishes: optional(constraintsShape),
   /** The job's time options as typed. They are part of the quote's cache key. */
   times: optional(text({ bytesMax: 200 })),
+  /** [PLACE-1] Without them, no site is assumed to have any of the job's inputs. */
+  pieces: optional(jobPiecesShape),
 })
 
 const preflightRequest = record({
@@ -51,8 +54,11 @@ export const quoteEndpoints = [
     'POST /v1/quotes',
     { socket: 'user', browser: 'user' },
     json(quoteRequest, 2 * jobNoteBytesMax),
-    async ({ quotes, people }, { job, wishes: constraints = {}, times }): Reply<QuoteResponse> =>
-      (await people.checkMembership(job)) ?? quotes.request(job, constraints, times),
+    async (
+      { quotes, people },
+      { job, wishes: constraints = {}, times, pieces },
+    ): Reply<QuoteResponse> =>
+      (await people.checkMembership(job)) ?? quotes.request(job, constraints, times, pieces),
   ),
 
   /** Returns a cached quote from the last ten minutes. */

@@ -7,6 +7,7 @@ import type { TaskReason } from '../../../protocol/rules/jobs/task-reason.ts'
 import type { Unreturned } from '../../../protocol/rules/jobs/unreturned.ts'
 import type { Obstacle, Wait } from '../../../protocol/rules/jobs/wait-reason.ts'
 import type { PriceRowResponse } from './prices.ts'
+import type { StagingRow, TransferEstimate } from './transfers.ts'
 import type { AllowanceRow } from './users.ts'
 
 /** Maximum number of task rows in a job's details. */
@@ -80,6 +81,7 @@ export interface JobSummary {
   readonly noteRepeatsCounts?: true
   /** Reason code for the unplaced tasks. Absent if there are none. */
   readonly wait?: Wait
+  readonly staging?: StagingRow
   readonly submittedEpochMs: number
   readonly endedEpochMs?: number
   readonly tasks: TaskCounts
@@ -272,7 +274,7 @@ export interface AskedRow {
   }[]
 }
 
-export interface WhyRow {
+export interface WhyRow extends TransferEstimate {
   readonly site: string
   readonly verdict: 'bid' | 'refused' | 'unfit' | 'silent' | 'not_asked' | 'late'
   /** Reason code and message. A bid has them if a constraint of the job excludes it. */

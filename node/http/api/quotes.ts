@@ -10,6 +10,10 @@ export interface PlanRow {
   readonly startsEpochMs: number
   /** When the last task finishes, if every task uses its full walltime. */
   readonly doneEpochMs: number
+  /** Input bytes that the sites must fetch, in total. Absent if the job's inputs are small. */
+  readonly transferBytes?: number
+  /** The longest of their estimated transfers. The start and end times include the transfers. */
+  readonly transferSeconds?: number
   /** Maximum cost, in microcredits. */
   readonly atMost: string
   /**

@@ -27,6 +27,8 @@ import { auctionKey, taskKey } from '../../../protocol/machine/model/tables.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { legacyWaitReason, taskReasonOf } from '../../../protocol/rules/jobs/legacy-reasons.ts'
 import type { Wait } from '../../../protocol/rules/jobs/wait-reason.ts'
+import { startSeconds } from '../../../protocol/rules/market/award.ts'
+import { stagingText } from '../../../protocol/rules/market/locality/transfer-text.ts'
 import {
   namedRowsMax,
   taskRowsMax,
@@ -43,6 +45,7 @@ import {
 import { get, viewOf } from '../../loop/tables.ts'
 import { otherPolicies } from './other-policies.ts'
 import { countTasks, overviewOf, usedBy, type JobCounts, type Used } from './overview.ts'
+import { stagingOf } from './staging-view.ts'
 
 /** Returns a job's task records in order of their numbers, optionally restricted to `only`. */
 export function tasksOf(tables: Tables, id: JobId, only?: Ranges): HomeTask[] {
@@ -105,6 +108,7 @@ export function jobSummary(tables: Tables, job: Job): JobSummary {
       ? `${message} at ${formatTime(begin_ms)}`
       : message
   const placing = waitsFor(tables, job)
+  const staging = queued > 0 ? stagingOf(tables, job.id) : undefined
   const wait =
     job.state.kind !== 'open'
       ? undefined
@@ -125,10 +129,12 @@ export function jobSummary(tables: Tables, job: Job): JobSummary {
       failed,
       waitsFor: placing.text,
       parkedFor,
+      staging,
       missed: control?.missed,
     }),
     ...(noteRepeatsCounts(job, control) && { noteRepeatsCounts: true }),
     ...(wait && { wait }),
+    ...(staging && { staging }),
     submittedEpochMs: job.submittedEpochMs,
     ...ended,
     tasks: {
@@ -227,6 +233,7 @@ function noteOf(
     readonly failed: HomeTask | undefined
     readonly waitsFor: string
     readonly parkedFor: string
+    readonly staging: JobSummary['staging']
     readonly missed: JobControl['missed']
   },
 ): string {
@@ -240,6 +247,7 @@ function noteOf(
   const waiting = rangesSize(job.waiting)
   const parts = [`${now.running} running`]
   if (now.queued > 0) parts.push(`${now.queued} queued at their hosts`)
+  if (now.staging) parts.push(stagingText(now.staging))
   if (now.returning > 0) parts.push(`${now.returning} returning results`)
   if (waiting > 0) parts.push(`${waiting} waiting for ${now.waitsFor}`)
   const parked = rangesSize(job.parked)
@@ -463,7 +471,11 @@ export function whyRow(site: string, entry: AuctionEntry): WhyRow {
         verdict: 'bid',
         slots: entry.bid.slots,
         queueSlots: entry.bid.queue_slots,
-        startInSeconds: entry.bid.slots > 0 ? 0 : entry.bid.queue_seconds,
+        ...(entry.transfer && {
+          transferBytes: entry.transfer.bytes,
+          transferSeconds: entry.transfer.seconds,
+        }),
+        startInSeconds: startSeconds(entry),
         completionInSeconds: entry.completionSeconds,
         taskPrice: String(entry.taskCap),
         awardedTasks: entry.awarded,

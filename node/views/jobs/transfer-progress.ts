@@ -1,6 +1,8 @@
-// Reports transfer progress to the watchers of a job, at a limited rate.
+// Reports transfer progress to the watchers of a job, at a limited rate, and measures how fast hosts
+// fetch their inputs.
 
 import type { HomeParts } from '../../home/home-work.ts'
+import { openServedTiming } from '../../home/served-timing.ts'
 import type { Loop } from '../../loop/loop.ts'
 import { get } from '../../loop/tables.ts'
 import type { Watchers } from '../../loop/watchers.ts'
@@ -15,6 +17,7 @@ export function progressOf(
 } {
   const served = new Map<string, number>()
   const emit = paced((job, event) => watchers.publish(job, event))
+  const timing = openServedTiming(loop)
   return {
     onServed(contract, bytes) {
       const record = get(loop.tables, 'homeContracts', contract)
@@ -25,6 +28,7 @@ export function progressOf(
       if (!record || !bytesTotal) return
       const bytesDone = Math.min(bytesTotal, (served.get(contract) ?? 0) + bytes)
       served.set(contract, bytesDone)
+      timing.add(contract, { bytes, isComplete: bytesDone >= bytesTotal })
       const { host: site, job } = record
       emit(job, { kind: 'transfer', direction: 'in', site, bytesDone, bytesTotal })
       if (bytesDone >= bytesTotal) served.delete(contract)

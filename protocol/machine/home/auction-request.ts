@@ -4,6 +4,7 @@
 import type { SiteName } from '../../base/ids.ts'
 import { rangesSize } from '../../base/ranges.ts'
 import type { Microcredits } from '../../base/units.ts'
+import type { JobPieces } from '../../rules/market/locality/pieces.ts'
 import type { ConstrainedJob } from '../model/current-job.ts'
 import type { Job } from '../model/home-records.ts'
 import type { Turn } from '../model/turn.ts'
@@ -14,6 +15,7 @@ export interface AuctionRequest {
   readonly document: ConstrainedJob
   readonly tasks: number
   readonly inputsBytes: number
+  readonly pieces?: JobPieces | undefined
   readonly budgetLeft: Microcredits
   /** [ANNOUNCE-11] Seed that, combined with the site names, breaks ties between equal sites. */
   readonly lot: string
@@ -30,6 +32,7 @@ export function auctionRequestFor(turn: Turn, job: Job): AuctionRequest {
     document: documentOf(turn, job.id),
     tasks: rangesSize(job.waiting),
     inputsBytes: inputBytes(turn, job.id),
+    pieces: turn.view.get('jobPieces', job.id),
     budgetLeft: budgetLeft(turn, job),
     lot: `${job.sid} ${job.round + 1}`,
     taken: openContracts(turn, job).map((contract) => contract.host),

@@ -23,6 +23,7 @@ import { auctionRequestFor } from './auction-request.ts'
 import { inTimeFirst, withinConstraints } from './constraints.ts'
 import { whyIdle } from './idle-round.ts'
 import { completePlan, followsPlan, wantsPlan } from './job-plan.ts'
+import { lateBids, slowTransfer } from './locality/late-starters.ts'
 import { bidEntry } from './prices/bid-entry.ts'
 import { ownPrice } from './prices/local-price.ts'
 import { cheapestTask, offersUnpaid } from './prices/unfunded-task.ts'
@@ -187,7 +188,8 @@ export function onBidResponse(turn: Turn, from: SiteName, message: MessageOf<'an
     const { reason, detail } = response
     setEntry(turn, key, from, { kind: 'refused', reason, detail })
   } else {
-    const entry = bidEntry(turn, documentOf(turn, auction.job), response, message)
+    const [document, pieces] = [documentOf(turn, auction.job), view.get('jobPieces', auction.job)]
+    const entry = bidEntry(turn, { document, pieces }, response, message)
     if (!entry) return count(turn, 'answer_without_tariff')
     setEntry(turn, key, from, entry)
   }
@@ -340,14 +342,14 @@ function award(turn: Turn, key: string, job: Job): number {
   const bids: RankedBid[] = []
   for (const [site, entry] of Object.entries(auction.entries)) {
     if (entry.kind !== 'bid' || entry.awarded > 0 || entry.expiresEpochMs <= turn.now) continue
-    const { note, taskCap, completionSeconds: seconds } = entry
+    const { note, transfer, taskCap, completionSeconds: seconds } = entry
     const { bid, leftOut } = withinConstraints(turn, job.id, entry)
     if (leftOut) setEntry(turn, key, site as SiteName, { ...entry, leftOut })
     if (leftOut || isFrozen(turn.view, bid.host)) continue
     const affordable = affordableTasks(turn, job.id, { host: bid.host, taskCap })
     const offer = turn.view.get('offers', bid.host)?.offer
     const rank = offer ? rankOf(turn, documentOf(turn, job.id), offer) : 0n
-    bids.push({ bid, note, rank, taskCap, completionSeconds: seconds, affordable })
+    bids.push({ bid, transfer, note, rank, taskCap, completionSeconds: seconds, affordable })
   }
   const able = withoutRefusers(turn, job, bids, ({ bid }) => bid.host)
   const document = documentOf(turn, job.id)
@@ -356,7 +358,9 @@ function award(turn: Turn, key: string, job: Job): number {
   const plan = wantsPlan(turn, job)
     ? completePlan(turn, job, turn.view.get('auctions', key)!.entries)
     : undefined
-  const ranked = plan ? all : withinSiteLimit(turn, job, all)
+  const allowed = plan ? all : withinSiteLimit(turn, job, all)
+  const late = plan ? [] : lateBids(turn, job, allowed)
+  const ranked = allowed.filter((one) => !late.includes(one))
   const shares = plan ?? allot(ranked, tasks, budgetLeft(turn, job))
   const allotments = new Map(shares.map((one) => [one.host, one.tasks]))
   let placed = 0
@@ -373,12 +377,13 @@ function award(turn: Turn, key: string, job: Job): number {
     const { leftOut: _, ...bid } = old
     setEntry(turn, key, host, { ...bid, rank: at + 1, awarded })
   })
-  for (const {
-    bid: { host },
-  } of all.filter((one) => !ranked.includes(one))) {
+  for (const excluded of all.filter((one) => !ranked.includes(one))) {
+    const { host } = excluded.bid
     const old = turn.view.get('auctions', key)!.entries[host]
     const detail = `the job's site limit (${document.sites_max}) is reached`
-    const leftOut = { reason: 'too_many_sites', detail } as const
+    const leftOut = late.includes(excluded)
+      ? slowTransfer
+      : ({ reason: 'too_many_sites', detail } as const)
     if (old?.kind === 'bid') setEntry(turn, key, host, { ...old, leftOut })
   }
   return placed
@@ -398,7 +403,7 @@ function affordableTasks(
 function openContractWith(
   turn: Turn,
   id: JobId,
-  { bid, note, taskCap }: RankedBid,
+  { bid, transfer, note, taskCap }: RankedBid,
   plan?: Pick<HomeContract, 'planned'>,
 ): HomeContract | undefined {
   const { view, self } = turn
@@ -440,6 +445,7 @@ function openContractWith(
     slots: bid.slots,
     queueSlots: bid.queue_slots,
     queueSeconds: bid.queue_seconds,
+    ...(transfer?.seconds ? { stagedEpochMs: turn.now + transfer.seconds * 1_000 } : {}),
     speedPermille: bid.speed_permille,
     taskCap,
     ...(own && { ownPrice: own }),

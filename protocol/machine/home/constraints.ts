@@ -5,7 +5,7 @@ import type { JobId } from '../../base/ids.ts'
 import { timeText } from '../../base/iso-time.ts'
 import { constraintFields } from '../../rules/jobs/constraints.ts'
 import type { JobChange } from '../../rules/jobs/request.ts'
-import type { RankedBid } from '../../rules/market/award.ts'
+import { startSeconds, type RankedBid, type Transfer } from '../../rules/market/award.ts'
 import type { Bid } from '../../rules/market/bid.ts'
 import {
   capacityInTime,
@@ -100,20 +100,24 @@ export function withinTerms(
     readonly document: ConstrainedJob
     readonly times: Times | undefined
   },
-  { bid }: BidEntry,
+  { bid, transfer }: BidEntry,
 ): Pick<BidEntry, 'bid' | 'leftOut'> {
   const expensive = whyTooExpensive(turn, document, bid)
   if (expensive !== undefined) return { bid, leftOut: { reason: 'too_dear', detail: expensive } }
   if (!times) return { bid }
-  const { slots, queueSlots } = capacityInTime(times, slotsOf(bid), turn.now)
+  const { slots, queueSlots } = capacityInTime(times, slotsOf(bid), stagedAt(turn, transfer))
   if (slots + queueSlots > 0) return { bid: { ...bid, slots, queue_slots: queueSlots } }
-  const startMs = turn.now + (bid.slots > 0 ? 0 : bid.queue_seconds * 1_000)
+  const startMs = turn.now + startSeconds({ bid, transfer }) * 1_000
   const doneMs = startMs + runMs(times.walltimeSeconds, bid.speed_permille)
   const detail =
     startMs > times.startMs
       ? `would start by ${timeText(startMs)}`
       : `would finish by ${timeText(doneMs)}`
   return { bid, leftOut: { reason: 'too_late', detail } }
+}
+
+function stagedAt({ now }: Turn, transfer: Transfer | undefined): number {
+  return now + (transfer?.seconds ?? 0) * 1_000
 }
 
 function slotsOf(bid: Bid): TimedCapacity {
@@ -133,8 +137,8 @@ export function inTimeFirst(
 ): readonly RankedBid[] {
   const times = document.late === 'finish' ? timesOf(document) : undefined
   if (!times) return ranked
-  const isInTime = ({ bid }: RankedBid): boolean => {
-    const { slots, queueSlots } = capacityInTime(times, slotsOf(bid), turn.now)
+  const isInTime = ({ bid, transfer }: RankedBid): boolean => {
+    const { slots, queueSlots } = capacityInTime(times, slotsOf(bid), stagedAt(turn, transfer))
     return slots + queueSlots > 0
   }
   return [...ranked.filter(isInTime), ...ranked.filter((one) => !isInTime(one))]
@@ -160,7 +164,8 @@ export function whyTooExpensive(
 /** Describes the cheapest or earliest bid among those that the job's constraints exclude. */
 export function closestExcludedBid(entries: Readonly<Entries>): string | undefined {
   const left = Object.entries(entries).flatMap(([site, entry]) =>
-    entry.kind === 'bid' && entry.leftOut && entry.leftOut.reason !== 'too_many_sites'
+    entry.kind === 'bid' &&
+    (entry.leftOut?.reason === 'too_late' || entry.leftOut?.reason === 'too_dear')
       ? [{ ...entry, ...entry.leftOut, site }]
       : [],
   )

@@ -21,6 +21,7 @@ import {
 import { formatDuration } from '../../base/units.ts'
 import { checkResources, needsOf } from '../../rules/jobs/needs.ts'
 import { compileRequirement } from '../../rules/jobs/requirements.ts'
+import { startSeconds } from '../../rules/market/award.ts'
 import {
   latestStart,
   reserveMs,
@@ -57,7 +58,8 @@ export function leftInTime(turn: Turn, contract: HomeContract): number {
   const times = strictTimes(turn, contract.job)
   if (!times) return Infinity
   const slots = { ...contract, queueSeconds: contract.queueSeconds ?? 0 }
-  return Math.max(0, tasksInTime(times, slots, turn.now) - contract.outstanding)
+  const from = Math.max(turn.now, contract.stagedEpochMs ?? 0)
+  return Math.max(0, tasksInTime(times, slots, from) - contract.outstanding)
 }
 
 interface Fastest {
@@ -183,7 +185,7 @@ function missedText(
   const auction = turn.view.get('auctions', auctionKey(id, round))
   for (const [site, entry] of Object.entries(auction?.entries ?? {})) {
     if (entry.kind !== 'bid' || entry.leftOut?.reason !== 'too_late') continue
-    const seconds = isStart ? entry.bid.queue_seconds : entry.completionSeconds
+    const seconds = isStart ? startSeconds(entry) : entry.completionSeconds
     const lateMs = auction!.closedEpochMs + seconds * 1_000 - latestMs
     if (lateMs > 0 && (!soonest || lateMs < soonest.lateMs)) soonest = { site, lateMs }
   }

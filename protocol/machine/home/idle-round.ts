@@ -24,6 +24,7 @@ const reasonsOfSites: readonly (readonly [WaitReason, readonly string[]])[] = [
       'gave_back',
       'withdrew',
       'too_many_sites',
+      'slow_transfer',
     ],
   ],
   ['too_late', ['too_late']],

@@ -19,6 +19,7 @@ import type { EventOf } from '../model/events.ts'
 import type { HomeTask, Job } from '../model/home-records.ts'
 import { taskKey, type CoreTables, type InheritedInputs } from '../model/tables.ts'
 import type { Turn } from '../model/turn.ts'
+import { setJobPieces } from './locality/site-pieces.ts'
 import { closeContract, documentOf, isOver, openContracts, tasksOf } from './records.ts'
 
 /** The input and output trees of one parent task; '' means none. */
@@ -79,6 +80,7 @@ export function noteInputs(turn: Turn, event: EventOf<'inputsLaid'>, waits: bool
   // The inputs will grow further while other parents are still active.
   const bytesCalled = isMore ? inputs.bytes * (waits ? 2 : 1) : known.bytesCalled
   turn.view.put('inherited', event.job, { ...known, inputs, past, from, bytesCalled, tries: 0 })
+  setJobPieces(turn, event.job, event.pieces)
   if (isMore) for (const contract of openContracts(turn, job)) closeContract(turn, contract)
   return true
 }

@@ -11,6 +11,7 @@ import { answer, setTimer, type Turn } from '../model/turn.ts'
 import { openAuction } from './auction.ts'
 import { checkSubmitConstraints, storeConstraints } from './constraints.ts'
 import { enforceDeadlines, tooLate } from './deadlines.ts'
+import { setJobPieces } from './locality/site-pieces.ts'
 import { obstacleOf, overAllowance } from './obstacle.ts'
 import { purgeTime, waitsForQueue } from './placing.ts'
 import { changeJob, documentOf, dropWaiting, tasksOf } from './records.ts'
@@ -68,6 +69,7 @@ export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void
   const submittedEpochMs = submittedAt(turn, document)
   view.put('jobNotes', signed.id, { note, document })
   storeConstraints(turn, event)
+  setJobPieces(turn, signed.id, event.pieces)
   view.put('jobs', signed.id, {
     id: signed.id,
     sid: signed.sid,
@@ -157,6 +159,8 @@ export function onPurge(turn: Turn, id: JobId): void {
   for (const contract of job.contracts) view.remove('homeContracts', contract)
   view.remove('jobOrders', id)
   view.remove('inherited', id)
+  setJobPieces(turn, id, undefined)
+  view.remove('stagings', id)
   view.remove('children', id)
   view.remove('jobNotes', id)
   view.remove('jobs', id)

@@ -49,7 +49,7 @@ export function planBids(
 }
 
 function planBid(turn: Turn, document: ConstrainedJob, entry: BidEntry): PlanBid {
-  const { bid, taskCap, completionSeconds } = entry
+  const { bid, transfer, taskCap, completionSeconds } = entry
   const offer = turn.view.get('offers', bid.host)?.offer
   const own = bid.host === turn.self.site
   const payable =
@@ -60,6 +60,7 @@ function planBid(turn: Turn, document: ConstrainedJob, entry: BidEntry): PlanBid
   const until = own ? undefined : offer?.guests?.until_ms
   return {
     bid,
+    transfer,
     taskCap,
     completionSeconds,
     rank: offer ? rankOf(turn, document, offer) : 0n,

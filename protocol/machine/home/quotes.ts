@@ -14,6 +14,7 @@ import { queueOf } from '../../rules/jobs/queue.ts'
 import { allot, rankBids } from '../../rules/market/award.ts'
 import type { BidResponse } from '../../rules/market/bid.ts'
 import { timesOf } from '../../rules/market/deadlines.ts'
+import { lateStarters } from '../../rules/market/locality/transfer.ts'
 import {
   planOfAward,
   plansFor,
@@ -50,7 +51,7 @@ const plansMax = 100
 /** [QUOTE-1] Opens the round. */
 export function onQuoteRequested(turn: Turn, event: EventOf<'quoteRequested'>): void {
   const { view, self, now } = turn
-  const { request, document } = event
+  const { request, document, pieces } = event
   const tasks = rangesSize(parseRanges(document.tasks, { last: limits.taskNumberMax }) ?? [])
   const error = whyNoQuote(turn, document, tasks)
   if (error) return answer(turn, request, { kind: 'refused', ...error })
@@ -59,6 +60,7 @@ export function onQuoteRequested(turn: Turn, event: EventOf<'quoteRequested'>): 
     document,
     tasks,
     inputsBytes: document.inputs_bytes,
+    pieces,
     lot: id,
     // Current prices do not apply to a later start. The budget is applied to the plans instead.
     budgetLeft:
@@ -70,7 +72,7 @@ export function onQuoteRequested(turn: Turn, event: EventOf<'quoteRequested'>): 
   }
   const { asked: called, entries, unnamed } = shortlist(turn, auctionRequest)
   const call = called.length === 0 ? '' : callFor(turn, auctionRequest, { id, entries })
-  const quote = { id, request, document, tasks, openedEpochMs: now, entries, unnamed, call }
+  const quote = { id, request, document, tasks, pieces, openedEpochMs: now, entries, unnamed, call }
   view.put('quotes', id, quote)
   count(turn, 'quotes_asked')
   if (called.length === 0) return closeQuote(turn, id)
@@ -136,7 +138,7 @@ export function onQuoteResponse(
     const { reason, detail } = response
     return setEntry(turn, quote, host, { kind: 'refused', reason, detail })
   }
-  const entry = bidEntry(turn, quote.document, response, message)
+  const entry = bidEntry(turn, quote, response, message)
   return entry ? setEntry(turn, quote, host, entry) : count(turn, 'answer_without_tariff')
 }
 
@@ -206,7 +208,9 @@ function quotedOf(present: Turn, { document, tasks, entries, unnamed }: Quote): 
     policy,
     able.map((bid) => ({ ...bid, note: '' })),
   )
-  const awarded = allot(ranked, Math.min(tasks, atOnce || tasks), constraint.budget)
+  const late = lateStarters(ranked, { ...constraint, policy, tasksAtOnce: atOnce, hosts: [] })
+  const inTime = ranked.filter((one) => !late.includes(one))
+  const awarded = allot(inTime, Math.min(tasks, atOnce || tasks), constraint.budget)
   const { plans, shown, best } = plansToShow(all, planOfAward(policy, all, awarded))
   const typical = typicalCaps(present, document, able)
   const retained = plans.slice(0, plansMax).map((plan) => {

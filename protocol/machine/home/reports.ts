@@ -13,6 +13,7 @@ import { awardNext, notifyLosers } from './auction.ts'
 import { acceptIfDue, noteUsage } from './claims.ts'
 import { leaseUntil } from './leases.ts'
 import { endOwnTranche } from './local-work.ts'
+import { noteStaging } from './locality/staging.ts'
 import {
   changeJob,
   closeContract,
@@ -194,6 +195,7 @@ function onReport(turn: Turn, from: SiteName, report: Report): void {
   noteUsage(turn, tranche.id, report)
   const isNewest = report.revision >= tranche.revision
   const hasSourceFailure = reportsSourceFailure(turn, tranche, report.tasks)
+  if (isNewest) noteStaging(turn, tranche, report)
   for (const task of report.tasks) onTaskReport(turn, tranche, task, { isNewest, hasSourceFailure })
   changeJob(turn, tranche.job, {})
   freeIfLocalDone(turn, tranche.id)

@@ -14,6 +14,7 @@ import { change, count, isUp, setTimer, type Turn } from '../model/turn.ts'
 import { acceptIfDue, hasAllResults } from './claims.ts'
 import { firstInputs } from './inherited-inputs.ts'
 import { endOwnTranche } from './local-work.ts'
+import { notePieces } from './locality/site-pieces.ts'
 import { changeJob, documentOf, placeAgain, withoutTree } from './records.ts'
 import { noteTimeout } from './users/notices.ts'
 import { noteUsed } from './users/queues.ts'
@@ -103,6 +104,7 @@ export function freeIfLocalDone(turn: Turn, id: TrancheId): void {
 export function onResultTaken(turn: Turn, event: EventOf<'resultTaken'>): void {
   const known = turn.view.get('homeTasks', taskKey(event.job, event.task))
   if (known?.state !== 'returning' || known.tranche !== event.tranche) return
+  notePieces(turn, known.host, event.pieces ?? [])
   finish(turn, known)
 }
 

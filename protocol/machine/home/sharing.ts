@@ -64,7 +64,7 @@ export function sharedOut(turn: Turn, job: Job, contracts: readonly HomeContract
 }
 
 /** No tasks are set aside for a host that cannot take any now. */
-function canTake(turn: Turn, contract: HomeContract, job: Job): boolean {
+export function canTake(turn: Turn, contract: HomeContract, job: Job): boolean {
   const { host, sid } = contract
   if (!reach(turn, host) || outboxFull(turn, host)) return false
   if (sid !== '' && whyNoWorkWith(turn, host) !== undefined) return false
@@ -105,7 +105,8 @@ export function paceOf(
   return Math.max(1, Math.floor(ms / speedPermille))
 }
 
-function lanesOfContract(turn: Turn, contract: HomeContract, taskMs: number): Lanes {
+/** Returns when each slot of the host is free. No slot is free before the inputs are staged. */
+export function lanesOfContract(turn: Turn, contract: HomeContract, taskMs: number): Lanes {
   const { view, now } = turn
   const ranMs: number[] = []
   let inspected = 0
@@ -121,5 +122,7 @@ function lanesOfContract(turn: Turn, contract: HomeContract, taskMs: number): La
   }
   const queued = Math.max(0, contract.outstanding - ranMs.length)
   const slots = Math.min(contract.slots, limits.tasksPerTranche)
-  return lanesOf({ slots, ranMs, queued, taskMs })
+  const { freeMs } = lanesOf({ slots, ranMs, queued, taskMs })
+  const stagingMs = Math.max(0, (contract.stagedEpochMs ?? 0) - now)
+  return { taskMs, freeMs: freeMs.map((ms) => ms + stagingMs) }
 }

@@ -33,6 +33,7 @@ import { whyNoWorkWith } from '../links/readiness.ts'
 import type { Auction, AuctionEntry, Unnamed } from '../model/home-records.ts'
 import type { Turn } from '../model/turn.ts'
 import type { AuctionRequest } from './auction-request.ts'
+import { transferTo } from './locality/site-pieces.ts'
 import { ownTaskCap } from './prices/local-price.ts'
 import { taskCapOf } from './prices/task-cap.ts'
 import { grantFor, openContracts, payableFor } from './records.ts'
@@ -91,11 +92,11 @@ export function shortlist(turn: Turn, auctionRequest: AuctionRequest): Shortlist
     if (named++ < limits.unfitSitesNamed) entries[site] = { kind: 'unfit', ...why }
     else unnamed[why.reason] = (unnamed[why.reason] ?? 0) + 1
   }
-  const { job } = auctionRequest
+  const { job, pieces } = auctionRequest
   const fit: Candidate[] = []
   for (const { site, why, candidate } of judged(turn, auctionRequest)) {
     if (why) exclude(site, why)
-    else fit.push(candidate)
+    else fit.push({ ...candidate, transferSeconds: transferTo(turn, site, pieces)?.seconds })
   }
   const limit = turn.self.market.shortlistSites
   // Sites that returned tasks are called only if no other site is eligible or has responded.
@@ -107,12 +108,12 @@ export function shortlist(turn: Turn, auctionRequest: AuctionRequest): Shortlist
     const detail = 'it returned tasks of this job; other sites are called first'
     exclude(offer.site, { reason: 'gave_back', detail })
   }
+  const compare = (left: Candidate, right: Candidate): number =>
+    compareCandidates(left, right, auctionRequest.document)
   const ranked =
     able.length <= limit
-      ? able.toSorted(compareCandidates)
-      : able
-          .map((one) => ({ ...one, lot: lotOf(auctionRequest, one.offer.site) }))
-          .sort(compareCandidates)
+      ? able.toSorted(compare)
+      : able.map((one) => ({ ...one, lot: lotOf(auctionRequest, one.offer.site) })).sort(compare)
   for (const { offer } of ranked.slice(limit)) {
     const detail = `only the ${limit} most promising sites were called`
     exclude(offer.site, { reason: 'not_shortlisted', detail })

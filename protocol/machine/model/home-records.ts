@@ -9,6 +9,7 @@ import type { TaskReason } from '../../rules/jobs/task-reason.ts'
 import type { Wait } from '../../rules/jobs/wait-reason.ts'
 import type { Rates } from '../../rules/ledger/tariff.ts'
 import type { IneligibleReason } from '../../rules/market/announce.ts'
+import type { Transfer } from '../../rules/market/award.ts'
 import type { Bid, BidRefusalReason } from '../../rules/market/bid.ts'
 import type { InputTree } from '../../rules/market/contract.ts'
 
@@ -80,6 +81,8 @@ export type AuctionEntry =
       readonly bid: Bid
       readonly note: string
       readonly taskCap: Microcredits
+      /** Absent if the job's inputs are small. `completionSeconds` includes its time. */
+      readonly transfer?: Transfer
       readonly completionSeconds: number
       readonly expiresEpochMs: number
       readonly rank: number
@@ -88,7 +91,7 @@ export type AuctionEntry =
       readonly leftOut?: { readonly reason: ExclusionReason; readonly detail: string }
     }
 
-export type ExclusionReason = 'too_late' | 'too_dear' | 'too_many_sites'
+export type ExclusionReason = 'too_late' | 'too_dear' | 'too_many_sites' | 'slow_transfer'
 
 export interface Auction {
   /** 16 hex digits. */
@@ -128,6 +131,8 @@ export interface HomeContract {
   readonly queueSlots: number
   /** Delay before a queue slot starts its task, according to the bid. Defaults to 0. */
   readonly queueSeconds?: number
+  /** [PLACE-3] When the host is expected to have the inputs. Absent if it needs no time. */
+  readonly stagedEpochMs?: number
   readonly speedPermille: number
   readonly taskCap: Microcredits
   /** The price that local users pay for work at the home [ALLOW-4]; absent if it is free. */

@@ -6,6 +6,7 @@ import type { Microcredits } from '../../base/units.ts'
 import type { Constraints } from '../../rules/jobs/constraints.ts'
 import type { JobDocument } from '../../rules/jobs/job.ts'
 import type { Ineligibility } from '../../rules/market/announce.ts'
+import type { JobPieces } from '../../rules/market/locality/pieces.ts'
 import type { Plan } from '../../rules/market/plans.ts'
 import type { Auction } from './home-records.ts'
 
@@ -14,6 +15,7 @@ export interface Quote extends Pick<Auction, 'id' | 'openedEpochMs' | 'entries' 
   readonly request: string
   readonly document: JobDocument & Constraints
   readonly tasks: number
+  readonly pieces?: JobPieces | undefined
   /** The signed call, for sites that are still being connected. */
   readonly call: string
 }

@@ -35,6 +35,7 @@ import type {
   OpenQuery,
   SubmitRefusals,
 } from './host-records.ts'
+import type { LocalityTables } from './locality-records.ts'
 import { coldLogTables, volatileLogTables, type LogTables } from './log-records.ts'
 import type { NoticeTables } from './notice-records.ts'
 import type { Quote } from './quote-records.ts'
@@ -190,7 +191,14 @@ export interface CapacityRecord {
 }
 
 export interface CoreTables
-  extends LedgerTables, LogTables, NoticeTables, ControlTables, UsersTables, TrustTables {
+  extends
+    LedgerTables,
+    LogTables,
+    NoticeTables,
+    ControlTables,
+    UsersTables,
+    TrustTables,
+    LocalityTables {
   federationNote: string
   members: MemberRecord
   invites: { readonly expiresEpochMs: number; readonly usedBy: string }
@@ -363,6 +371,7 @@ export const volatileTables: ReadonlySet<string> = new Set<keyof CoreTables>([
   'submitRefusals',
   'tariffsByRates',
   'tariffsAsked',
+  'stagings',
   ...volatileLogTables,
   ...volatileTrustTables,
 ])

@@ -144,6 +144,8 @@ export interface Candidate {
   readonly mayGo: boolean
   /** Remaining credit at the site; undefined for the home itself. */
   readonly creditLeft: Microcredits | undefined
+  /** [PLACE-3] Estimated time to fetch the job's missing inputs. Defaults to 0. */
+  readonly transferSeconds?: number | undefined
   /** Random tiebreaker for the shortlist, drawn for each round of each job. */
   readonly lot?: string
 }
@@ -223,13 +225,26 @@ function unaffordable(budgetLeft: Microcredits, candidate: Candidate): Ineligibi
 }
 
 /**
- * [ANNOUNCE-11] Sorts the best candidates first: by rank, free cores, price, tiebreaker and name.
+ * [ANNOUNCE-11] Sorts the best candidates first: by rank, free cores, price and transfer time,
+ * tiebreaker and name.
  */
-export function compareCandidates(left: Candidate, right: Candidate): number {
+export function compareCandidates(
+  left: Candidate,
+  right: Candidate,
+  job?: Pick<JobDocument, 'policy' | 'walltime_seconds'>,
+): number {
   if (left.rank !== right.rank) return left.rank > right.rank ? -1 : 1
   const free = Number(right.offer.cores_free > 0) - Number(left.offer.cores_free > 0)
   if (free !== 0) return free
-  if (left.taskCap !== right.taskCap) return left.taskCap < right.taskCap ? -1 : 1
+  // [PLACE-3] The policy weighs the transfer against the price, as it does for bids.
+  const later = (left.transferSeconds ?? 0) - (right.transferSeconds ?? 0)
+  if (job?.policy === 'soonest' && later !== 0) return later
+  const cost = ({ taskCap, transferSeconds = 0 }: Candidate): bigint =>
+    job?.policy === 'balanced' && later !== 0
+      ? (taskCap + 1n) * BigInt(job.walltime_seconds + transferSeconds + 1)
+      : taskCap
+  if (cost(left) !== cost(right)) return cost(left) < cost(right) ? -1 : 1
+  if (later !== 0) return later
   return (
     compareBytes(left.lot ?? '', right.lot ?? '') || compareBytes(left.offer.site, right.offer.site)
   )

@@ -6,8 +6,16 @@ import type { Microcredits } from '../../base/units.ts'
 import type { Policy } from '../jobs/job.ts'
 import type { Bid } from './bid.ts'
 
+/** [PLACE-3] The inputs that a site must fetch before its first task, and the estimated time. */
+export interface Transfer {
+  readonly bytes: number
+  readonly seconds: number
+}
+
 export interface RankedBid {
   readonly bid: Bid
+  /** Absent if the job's inputs are small. */
+  readonly transfer?: Transfer | undefined
   /** The value of the job's `rank` expression, where higher is better; 0 if it has none. */
   readonly rank: bigint
   readonly note: string
@@ -19,10 +27,14 @@ export interface RankedBid {
   readonly affordable: number
 }
 
+/** [PLACE-3] Estimates when the first task starts: after the queue wait and the transfer. */
+export function startSeconds({ bid, transfer }: Pick<RankedBid, 'bid' | 'transfer'>): number {
+  return (bid.slots > 0 ? 0 : bid.queue_seconds) + (transfer?.seconds ?? 0)
+}
+
 /** Estimates when a task finishes. The walltime refers to the reference core (1000 permille). */
-export function completionSeconds(bid: Bid, walltimeSeconds: number): number {
-  const wait = bid.slots > 0 ? 0 : bid.queue_seconds
-  return wait + Math.ceil((walltimeSeconds * 1000) / bid.speed_permille)
+export function completionSeconds(bid: Bid, walltimeSeconds: number, transfer?: Transfer): number {
+  return startSeconds({ bid, transfer }) + Math.ceil((walltimeSeconds * 1000) / bid.speed_permille)
 }
 
 function compareBy(policy: Policy, left: RankedBid, right: RankedBid): number {
@@ -81,7 +93,18 @@ export function allot(
     budget -= entry.taskCap * BigInt(count)
     left -= count
   }
-  for (const entry of ranked) assign(entry, entry.bid.slots)
-  for (const entry of ranked) assign(entry, entry.bid.queue_slots)
+  const unqueued = new Set<RankedBid>()
+  for (const entry of ranked) {
+    // [PLACE-3] A better bid's queue goes first if it starts a task before this transfer ends.
+    for (const better of unqueued) {
+      const wait = better.bid.queue_seconds + (better.transfer?.seconds ?? 0)
+      if (wait >= (entry.transfer?.seconds ?? 0)) continue
+      assign(better, better.bid.queue_slots)
+      unqueued.delete(better)
+    }
+    assign(entry, entry.bid.slots)
+    unqueued.add(entry)
+  }
+  for (const entry of unqueued) assign(entry, entry.bid.queue_slots)
   return [...allotted].map(([host, count]) => ({ host, tasks: count }))
 }

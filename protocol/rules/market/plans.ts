@@ -4,12 +4,13 @@
 //
 // The model: a site runs as many tasks concurrently as it has slots, and each task uses its full
 // walltime at the site's speed. A site without a free slot starts after its stated queue wait.
+// The transfer of the inputs delays the start once per site [PLACE-3].
 
 import { compareBytes, type SiteName } from '../../base/ids.ts'
 import { microcredits, type Microcredits } from '../../base/units.ts'
 import { concurrentSitesMax } from '../jobs/constraints.ts'
 import type { Policy } from '../jobs/job.ts'
-import type { RankedBid } from './award.ts'
+import { startSeconds as startOf, type RankedBid } from './award.ts'
 
 export interface PlanBid extends Omit<RankedBid, 'note'> {
   /** Time from now by which guest tasks must finish at the site; absent if unlimited. */
@@ -208,13 +209,14 @@ function sign(value: bigint): number {
 
 function workerOf({
   bid,
+  transfer,
   rank,
   taskCap,
   completionSeconds,
   affordable,
   untilSeconds = Infinity,
 }: PlanBid): Worker {
-  const waitSeconds = bid.slots > 0 ? 0 : bid.queue_seconds
+  const waitSeconds = startOf({ bid, transfer })
   return {
     host: bid.host,
     waitSeconds,

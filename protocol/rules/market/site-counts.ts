@@ -28,6 +28,7 @@ const phrases: Readonly<Record<string, readonly [one: string, many: string]>> = 
   bid: both('has', 'have', 'bid without an award'),
   too_dear: both('is', 'are', 'too expensive'),
   too_late: both('is', 'are', 'too late'),
+  slow_transfer: both('needs', 'need', 'too long to fetch the inputs'),
   too_many_sites: both('exceeds', 'exceed', '--max-sites'),
 }
 

@@ -3,6 +3,7 @@
 
 import { useState } from 'preact/hooks'
 import { formatDuration } from '../../../../protocol/base/units.ts'
+import { toMoveText } from '../../../../protocol/rules/market/locality/transfer-text.ts'
 import type { JobDetail, WhyResponse, WhyRow } from '../../../http/api/jobs.ts'
 import { Money, Refusal, Table, type Column } from '../shared/components.tsx'
 import { clockText, credits, plain, plural, sentence } from '../shared/format.ts'
@@ -86,6 +87,11 @@ const offers: readonly Column<WhyRow>[] = [
   { title: 'completion', number: true, cell: (row) => inSeconds(row.completionInSeconds) },
   { title: 'awarded', number: true, cell: ({ awardedTasks }) => awardedTasks ?? '' },
 ]
+const toMove: Column<WhyRow> = {
+  title: 'to move',
+  number: true,
+  cell: (row) => (row.transferBytes === undefined ? '' : toMoveText(row)),
+}
 const response: Column<WhyRow> = {
   title: 'response',
   wide: true,
@@ -98,13 +104,14 @@ function RoundOf({ round }: { round: Round }): Shown {
     .join(', ')
   const label = `round ${round.round}, ${clockText(round.openedEpochMs)}, policy ${round.policy}`
   const hasBids = round.rows.some(({ verdict }) => verdict === 'bid')
+  const transfer = round.rows.some((row) => row.transferBytes !== undefined) ? [toMove] : []
   return (
     <>
       <h2>{label}</h2>
       <Table
         label={label}
         rows={round.rows}
-        columns={hasBids ? [site, ...offers, response] : [site, response]}
+        columns={hasBids ? [site, ...transfer, ...offers, response] : [site, response]}
         keyOf={(row: WhyRow) => row.site}
       />
       {unnamed !== '' && <p class="note">{unnamed}</p>}

@@ -10,6 +10,11 @@ import { budgetLeft, documentOf, openContracts } from '../records.ts'
 import { canTake, lanesOfContract, paceOf } from '../sharing.ts'
 import { affordable } from '../tranches.ts'
 
+export const slowTransfer = {
+  reason: 'slow_transfer',
+  detail: 'other sites would finish all tasks before this site has the inputs',
+} as const
+
 /** [PLACE-3] Considers the other bidders, and the hosts that already have a contract. */
 export function lateBids(turn: Turn, job: Job, ranked: readonly RankedBid[]): RankedBid[] {
   if (!ranked.some(({ transfer }) => transfer?.seconds)) return []

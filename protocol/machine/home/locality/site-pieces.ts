@@ -2,8 +2,9 @@
 // ones [PLACE-1] [PLACE-3]. The records are only hints: a wrong one costs time, never correctness.
 
 import { compareBytes, type JobId, type SiteName } from '../../../base/ids.ts'
+import type { Transfer } from '../../../rules/market/award.ts'
 import type { JobPieces, Piece } from '../../../rules/market/locality/pieces.ts'
-import { medianRate, transferOf, type Transfer } from '../../../rules/market/locality/transfer.ts'
+import { medianRate, transferOf } from '../../../rules/market/locality/transfer.ts'
 import type { Turn } from '../../model/turn.ts'
 
 export const sitePiecesMax = 10_000

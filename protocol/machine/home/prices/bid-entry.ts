@@ -4,10 +4,12 @@ import type { JobDocument } from '../../../rules/jobs/job.ts'
 import { logPublic } from '../../../rules/ledger/ledger.ts'
 import { completionSeconds } from '../../../rules/market/award.ts'
 import type { Bid } from '../../../rules/market/bid.ts'
+import type { JobPieces } from '../../../rules/market/locality/pieces.ts'
 import { onStatementRefused } from '../../ledger/evidence-search.ts'
 import type { AuctionEntry } from '../../model/home-records.ts'
 import type { MessageOf } from '../../model/messages.ts'
 import type { Turn } from '../../model/turn.ts'
+import { transferTo } from '../locality/site-pieces.ts'
 import { ownTaskCap } from './local-price.ts'
 import { taskCapOf } from './task-cap.ts'
 
@@ -16,7 +18,7 @@ export type BidEntry = Extract<AuctionEntry, { kind: 'bid' }>
 /** Returns undefined if the bid does not match a valid tariff of its host. */
 export function bidEntry(
   turn: Turn,
-  document: JobDocument,
+  { document, pieces }: { readonly document: JobDocument; readonly pieces?: JobPieces | undefined },
   bid: Bid,
   message: MessageOf<'answer'>,
 ): BidEntry | undefined {
@@ -30,12 +32,14 @@ export function bidEntry(
   const tariff = view.get('ledgerTariffs', bid.tariff)
   if (!tariff || tariff.site !== bid.host) return undefined
   if (bid.factor_permille > tariff.factor_permille_max) return undefined
+  const transfer = transferTo(turn, bid.host, pieces)
   return {
     kind: 'bid',
     bid,
     note: message.note,
     taskCap: own ? ownTaskCap(turn, document) : taskCapOf(document, tariff, bid.factor_permille),
-    completionSeconds: completionSeconds(bid, document.walltime_seconds),
+    ...(transfer && { transfer }),
+    completionSeconds: completionSeconds(bid, document.walltime_seconds, transfer),
     expiresEpochMs: turn.now + bid.valid_seconds * 1000 - self.market.windowMs,
     rank: 0,
     awarded: 0,

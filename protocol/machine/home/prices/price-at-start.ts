@@ -37,7 +37,7 @@ export function entryAtBegin(
     ...entry,
     bid,
     taskCap: capAtBegin(atBegin, document, bid.host) ?? entry.taskCap,
-    completionSeconds: completionSeconds(bid, document.walltime_seconds),
+    completionSeconds: completionSeconds(bid, document.walltime_seconds, entry.transfer),
     ...(detail !== undefined && { leftOut: { reason: 'too_dear', detail } }),
   }
 }

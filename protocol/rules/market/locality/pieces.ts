@@ -5,6 +5,7 @@ import { sha256Hex } from '../../../base/crypto.ts'
 import { compareBytes } from '../../../base/ids.ts'
 import { hex, integer, list, oneOf, record, type Shaped } from '../../../base/shape.ts'
 import { dataListPath, type DataList, type Source } from '../../jobs/data/data-list.ts'
+import type { JobDocument } from '../../jobs/job.ts'
 import type { Manifest, ManifestFile } from '../../jobs/manifest.ts'
 import { largeBytesMin } from './staged.ts'
 
@@ -67,6 +68,16 @@ export function piecesOf({
   for (const own of tasks.values()) if (own.home + own.urls > task.home + task.urls) task = own
   const common = producedPieces({ files, sources, owner })
   return sizeOfPieces(common) + task.home + task.urls < largeBytesMin ? undefined : { common, task }
+}
+
+/** Estimates the pieces from the job's sizes alone. No site has them. */
+export function unknownPieces({
+  inputs_bytes: local,
+  data,
+}: Pick<JobDocument, 'inputs_bytes' | 'data'>): JobPieces | undefined {
+  const total = Math.min(bytesMax, data ? data.common_bytes + data.task_bytes_max : local)
+  const urls = Math.min(total, data?.source_bytes ?? 0)
+  return total < largeBytesMin ? undefined : { common: [], task: { home: total - urls, urls } }
 }
 
 /** Returns the pieces of these files and sources, such as the outputs of a task. */

@@ -3,15 +3,10 @@
 
 import type { Microcredits } from '../../../base/units.ts'
 import type { Policy } from '../../jobs/job.ts'
-import { startSeconds, type RankedBid } from '../award.ts'
+import { startSeconds, type RankedBid, type Transfer } from '../award.ts'
 import type { Lanes } from '../late-binding.ts'
 import type { Piece } from './pieces.ts'
 import { largeBytesMin, type StagedTransfer } from './staged.ts'
-
-export interface Transfer {
-  readonly bytes: number
-  readonly seconds: number
-}
 
 export type ByOrigin<T> = Readonly<Record<Piece['from'], T>>
 
