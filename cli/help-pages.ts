@@ -129,6 +129,12 @@ const files = `Files and environment variables
   $GRIDNODE_USER_KEY                        your key file; default: gridnode/user.key in
                                             $XDG_CONFIG_HOME or ~/.config, created on first use
   $GRIDNODE_USER                            your user name at the site; default: your login name
+  $AWS_ACCESS_KEY_ID, $AWS_REGION, ...      the key, region and $AWS_ENDPOINT_URL for s3:// URLs
+  $REGISTRY_AUTH_FILE                       logins for private registries; also read from the
+                                            files of podman, apptainer and docker, and from
+                                            $APPTAINER_DOCKER_USERNAME and _PASSWORD
+  $GRIDNODE_SHARE_LOGIN                     registries without a token service whose password
+                                            hosts may receive, separated by commas
   $NO_COLOR                                 disables colors
   $GRIDNODE_DEBUG                           prints the stack trace of an unexpected error
 
@@ -146,6 +152,7 @@ The data directory contains the following. Some entries exist only when they are
   db.opening/                the files of db/ while it is being opened; restored if that fails
   snapshots/                 the four most recent ledger snapshots
   chunks/                    input and result files of jobs, stored by content hash
+  secrets/                   the S3 keys, tokens and registry logins of open jobs; not backed up
   spool/                     working directories of running tasks, TRANCHE/TASK/
   embedded/, slurm/, ...     the scheduler driver's records of submitted tasks
   own-templates/             job templates that users saved in the web console

@@ -3,7 +3,7 @@
 
 import * as v from 'valibot'
 import { DataError, type HttpClient } from './interface.ts'
-import { readSmallBody, statusError } from './small-response.ts'
+import { readSmallBody, requestAbout, responseError } from './small-response.ts'
 
 export interface RegistryLogin {
   readonly username: string
@@ -88,10 +88,10 @@ export async function requestPullToken(
   url.searchParams.set('scope', `repository:${repository}:pull`)
   const subject = `token service ${url.origin}`
   const secretHeaders = login ? { authorization: basicAuthorization(login) } : {}
-  const response = await client.request({ url: url.href, secretHeaders, signal })
+  const response = await requestAbout(client, subject, { url: url.href, secretHeaders, signal })
   if (response.status !== 200) {
     response.body.destroy()
-    throw statusError(subject, response.status)
+    throw responseError(subject, response.status)
   }
   const token = parseToken((await readSmallBody(response, 256 * 1024, subject)).toString())
   if (token) return token

@@ -20,7 +20,7 @@ import {
   revealsPassword,
   type Challenge,
 } from './registry-token.ts'
-import { readSmallBody, statusError } from './small-response.ts'
+import { readSmallBody, requestAbout, responseError } from './small-response.ts'
 
 export { registryLoginVariables } from './registry-login.ts'
 
@@ -148,7 +148,7 @@ export async function resolveImage(access: RegistryAccess, url: string): Promise
   if (layer) {
     const probe = await get(session, layer.url, { range: 'bytes=0-0' })
     probe.body.destroy()
-    if (probe.status >= 300) throw statusError(`a layer of ${name}`, probe.status)
+    if (probe.status >= 300) throw responseError(`a layer of ${name}`, probe.status)
   }
   const sizes = platforms.map(({ manifest, config, layers }) =>
     [manifest, config, ...layers].reduce((sum, blob) => sum + blob.size_bytes, 0),
@@ -181,7 +181,7 @@ async function openSession(
   const first = await attempt(plain)
   if (first.response.status !== 401) return first
   const challenge = parseChallenge(first.response.headers['www-authenticate'] ?? '')
-  if (!challenge) throw statusError(name, 401, 'the registry uses an unsupported authentication')
+  if (!challenge) throw responseError(name, 401, 'the registry uses an unsupported authentication')
   const token = challenge.kind === 'bearer' && (await tokenOf(plain, challenge))
   const anonymous = token ? await attempt({ ...plain, authorization: `Bearer ${token}` }) : first
   if (challenge.kind === 'bearer' && anonymous.response.status === 200) {
@@ -320,11 +320,11 @@ function sourceOf(
 }
 
 async function get(
-  { client, signal, authorization, origins }: Session,
+  { client, signal, authorization, origins, reference }: Session,
   url: string,
   headers: Readonly<Record<string, string>> = {},
 ): Promise<HttpResponse> {
-  const response = await client.request({
+  const response = await requestAbout(client, reference.registry, {
     url,
     headers: { accept: `${manifestAccept}, */*`, ...headers },
     secretHeaders: authorization ? { authorization } : {},
@@ -344,7 +344,7 @@ async function readVerified(
   if (status !== 200) {
     response.body.destroy()
     const advice = `${registry} has no such image; check the name and the tag`
-    throw statusError(name, status, status === 404 ? advice : undefined)
+    throw responseError(name, status, status === 404 ? advice : undefined)
   }
   const bytes = await readSmallBody(response, documentBytesMax, name)
   if (!version.startsWith('sha256:') || version === `sha256:${sha256Hex(bytes)}`) return bytes

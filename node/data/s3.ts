@@ -7,7 +7,7 @@ import type { Secret } from '../../protocol/rules/jobs/data/secrets.ts'
 import { encodePath } from '../../protocol/rules/jobs/data/tickets.ts'
 import { clock } from '../system/clock.ts'
 import { DataError, type HttpClient, type HttpResponse } from './interface.ts'
-import { readSmallBody, statusError } from './small-response.ts'
+import { readSmallBody, requestAbout, responseError } from './small-response.ts'
 
 export type S3Secret = Extract<Secret, { kind: 's3' }>
 type S3Key = Pick<S3Secret, 'access_key_id' | 'secret_access_key' | 'session_token'>
@@ -258,7 +258,7 @@ function send(
   const target = key
     ? presign({ ...key, region }, { method: 'GET', url, query }, clock.now())
     : [url, encodeQuery(query)].filter(Boolean).join('?')
-  return client.request({ url: target, headers, signal })
+  return requestAbout(client, new URL(url).origin, { url: target, headers, signal })
 }
 
 function encodeQuery(query: Readonly<Record<string, string>>): string {
@@ -306,7 +306,7 @@ function describeError(
   const advice = isWrongRegion
     ? `the bucket is in another region; set AWS_REGION=${region}`
     : (adviceByCode.get(code) ?? (status === 401 || status === 403 ? denial : undefined))
-  return statusError(nameOf(location), status, advice)
+  return responseError(nameOf(location), status, advice)
 }
 
 function nameOf({ bucket, key }: S3Location): string {

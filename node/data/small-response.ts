@@ -1,7 +1,7 @@
-// Reads small HTTP responses, such as listings, manifests and tokens, and describes their status.
+// Requests small documents, such as listings, manifests and tokens. Errors name their subject.
 
-import { STATUS_CODES } from 'node:http'
-import { DataError, type HttpResponse } from './interface.ts'
+import { DataError, type HttpClient, type HttpRequest, type HttpResponse } from './interface.ts'
+import { statusError } from './status.ts'
 
 /** @throws DataError `unavailable`, with a message that starts with `subject` */
 export async function readSmallBody(
@@ -24,9 +24,22 @@ export async function readSmallBody(
   throw new DataError('unavailable', `${subject}: the response exceeds ${bytesMax} bytes`)
 }
 
-export function statusError(subject: string, status: number, advice?: string): DataError {
-  const isTemporary = status >= 500 || status === 408 || status === 429
-  const code = isTemporary ? 'unavailable' : status === 404 || status === 410 ? 'gone' : 'denied'
-  const text = `${status} ${STATUS_CODES[status] ?? ''}`.trim()
-  return new DataError(code, `${subject}: ${text}${advice ? `; ${advice}` : ''}`)
+/** Sends a request, and prefixes the message of a failure with `subject`. */
+export async function requestAbout(
+  client: HttpClient,
+  subject: string,
+  request: HttpRequest,
+): Promise<HttpResponse> {
+  try {
+    return await client.request(request)
+  } catch (error) {
+    throw error instanceof DataError
+      ? new DataError(error.code, `${subject}: ${error.message}`)
+      : error
+  }
+}
+
+export function responseError(subject: string, status: number, advice?: string): DataError {
+  const { code, message } = statusError(status)
+  return new DataError(code, `${subject}: ${message}${advice ? `; ${advice}` : ''}`)
 }

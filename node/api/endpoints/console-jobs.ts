@@ -123,6 +123,17 @@ export const consoleJobEndpoints = [
     noParams,
     ofJob(async (node, job, _, { viewer }): Reply<AgainResponse> => {
       const { document } = get(node.tables, 'jobNotes', job.id)!
+      const { data } = document
+      if (
+        data &&
+        (data.image || data.origins.length + data.datasets.length + data.task_bytes_max > 0)
+      ) {
+        return refused(
+          'conflict',
+          `job ${job.id} uses an image, remote data or per-task inputs; the console has neither ` +
+            'these options nor your credentials, so resubmit it with gridnode submit',
+        )
+      }
       const now = { year: 2000, month: 1, day: 1, hour: 0, minute: 0, second: 0 }
       const alone = { script: document.script, fileName: 'script', args: '', options: [], now }
       const scripted = await parseDraft(node, alone, viewer)
