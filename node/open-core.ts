@@ -14,7 +14,7 @@ import { resultBytesMax } from './config/settings.ts'
 import { openProjectSlices } from './home/project-slices.ts'
 import { isProjectRequest } from './home/slice-request.ts'
 import { openBidder } from './host/bidder.ts'
-import { dataCapacityOf } from './host/data-capacity.ts'
+import { openDataObserver, type DataObserver } from './host/data-capacity.ts'
 import { withGuestCores } from './host/guest-cores.ts'
 import { openSpoolSpace } from './host/spool-space.ts'
 import { withJobAccounts } from './host/sudo-workspace.ts'
@@ -101,6 +101,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
   )
   const measures = opened.add(openMeasurements(), (one) => one.stop())
   const driver = await startDriver(parts, opened, measures)
+  const dataObserver = openDataObserver(current, driver)
   const overview = openOverview(tables, site)
   const tally = openTally(tables, site)
   const writing = (writes: readonly Write[]): void => {
@@ -162,7 +163,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
   }
   effects.add((effect) => perform(performers, effect))
   loop.push({ kind: 'started', addresses: [...network.addresses()].slice(0, addressesMax) })
-  const watch = opened.add(openWatch(parts, driver, loop), (one) => one.stop())
+  const watch = opened.add(openWatch(parts, driver, loop, dataObserver), (one) => one.stop())
   pollRequested.add(() => watch.poll())
   current.reloaded.add(() => {
     bidder.use(current.config.market.bidder)
@@ -283,6 +284,7 @@ function openWatch(
   { directory, config, current, logger, chunks }: CoreParts,
   driver: Driver,
   loop: Loop,
+  dataObserver: DataObserver,
 ): Watch {
   const { scheduler } = config
   const space = openSpoolSpace({ directory, bytesMax: config.staging.spoolBytesMax, chunks })
@@ -294,10 +296,8 @@ function openWatch(
       scheduler.kind === 'embedded' ? scheduler.walltimeSecondsMax : Number.MAX_SAFE_INTEGER,
     spoolBytesFree: () => space.bytesFree(),
     dataCapacity: () =>
-      dataCapacityOf({
-        config: current.config.data,
-        cache: { bytesMax: current.config.data.cacheBytesMax ?? config.staging.spoolBytesMax },
-        images: { support: 'none' },
+      dataObserver.capacity({
+        bytesMax: current.config.data.cacheBytesMax ?? config.staging.spoolBytesMax,
       }),
     ...config.polling,
   })

@@ -168,6 +168,7 @@ function offerText(context: Context, row: OfferRow): string {
         `per core-hour, ${currentPrice(row, row.rateGibHour)} cr per ` +
         `GiB-hour${(row.prices?.length ?? 0) > 1 ? `; full list: gridnode prices ${row.site}` : ''}`,
     ],
+    ...dataFacts(row),
     ['scheduler', row.scheduler],
     ['offer', `number ${row.sequence}, expires in ${formatDuration(row.expiresInSeconds)}`],
     ...Object.entries(row.attributes).map(([name, value]) => [name, String(value)] as const),
@@ -187,6 +188,20 @@ function gpuFacts({ gpusTotal, gpusFree = 0, attributes }: OfferRow): [string, s
   if (gpusTotal === undefined) return []
   const models = offeredGpuModels(attributes).join(', ')
   return [['GPUs', `${gpusFree} free of ${gpusTotal}${models === '' ? '' : `: ${models}`}`]]
+}
+
+const imageTexts = { none: 'not supported', cpu: 'for tasks without GPUs', gpu: 'for all tasks' }
+
+function dataFacts({ data }: OfferRow): [string, string][] {
+  if (!data) return []
+  const origins = data.origins.map((one) => (one === 'public' ? 'public HTTPS servers' : one))
+  const datasets = data.datasets.map(({ name, version }) => `${name} ${version}`.trim())
+  return [
+    ['origins', origins.join(', ') || 'none'],
+    ['data sets', datasets.join(', ') || 'none'],
+    ['cache', formatBytes(data.cacheBytesMax)],
+    ['images', imageTexts[data.images]],
+  ]
 }
 
 function mib(count: number): string {

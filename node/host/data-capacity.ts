@@ -1,45 +1,114 @@
-// Observes what this site can offer for the data of jobs: the cache, the image runtime and the
-// directories of the data sets.
+// Observes what this site can offer for the data of jobs: the cache, the image runtime, container
+// programs and the directories of the data sets. Programs are probed once per loaded config.
 
 import { stat } from 'node:fs/promises'
+import { containerPrograms } from '../../protocol/rules/jobs/container-program.ts'
 import type { DataCapacity } from '../../protocol/rules/market/site-data.ts'
-import type { DataConfig } from '../config/data.ts'
+import type { Config } from '../config/config.ts'
+import { probeImages, type ImageSupport } from '../data/image-support.ts'
+import { findProgram } from '../data/unpack-sandbox.ts'
+import type { Driver } from '../scheduler/driver.ts'
+import { run } from '../scheduler/processes/exec.ts'
+import { clock } from '../system/clock.ts'
 import { codeOf, messageOf } from '../system/failure.ts'
 
-export interface DataObservation {
-  readonly config: DataConfig
-  readonly cache: { readonly bytesMax: number; readonly keptSinceEpochMs?: number }
-  /** `problem` explains why the configured runtime cannot be used. */
-  readonly images: {
-    readonly support: DataCapacity['images']
-    readonly problem?: string | undefined
+export interface DataObserver {
+  /** Returns the image runtime under the current config. */
+  images(): Promise<ImageSupport>
+  capacity(cache: {
+    readonly bytesMax: number
+    readonly keptSinceEpochMs?: number
+  }): Promise<DataCapacity>
+}
+
+type Scheduler = Pick<Driver, 'kind' | 'abilities'>
+type Programs = NonNullable<DataCapacity['programs']>
+
+const timeoutMs = 10_000
+
+/** `driver` must have been started, because its sandbox decides what tasks can run. */
+export function openDataObserver(
+  current: { readonly config: Config },
+  driver: Scheduler,
+): DataObserver {
+  const probes = new WeakMap<Config, Promise<readonly [ImageSupport, Programs]>>()
+  const checkDirectory = directoryChecker()
+  const probed = (config: Config): Promise<readonly [ImageSupport, Programs]> => {
+    const site = { isEmbedded: driver.kind === 'embedded', hasBubblewrap: driver.abilities.seenAt }
+    const probe =
+      probes.get(config) ??
+      Promise.all([
+        probeImages({ ...site, images: config.data.images }),
+        // Apptainer does not start inside the sandbox of the embedded executor.
+        site.isEmbedded && site.hasBubblewrap ? [] : findContainerPrograms(),
+      ])
+    probes.set(config, probe)
+    return probe
+  }
+  return {
+    images: async () => (await probed(current.config))[0],
+    async capacity({ bytesMax, keptSinceEpochMs }) {
+      const { config } = current
+      const [support, programs] = await probed(config)
+      const checked = await Promise.all(
+        [...config.data.datasets].map(async ([name, { path }]) => {
+          const error = await checkDirectory(path)
+          return error
+            ? [{ name, problem: `data set ${name} is not offered: ${path} ${error}` }]
+            : []
+        }),
+      )
+      const missing = checked.flat()
+      const { images } = config.data
+      const reason = support.runtime || images === 'none' ? undefined : support.reason
+      return {
+        cacheBytesMax: bytesMax,
+        ...(keptSinceEpochMs !== undefined && { keptSinceEpochMs }),
+        images: support.runtime === 'apptainer' ? 'gpu' : support.runtime ? 'cpu' : 'none',
+        missingDatasets: missing.map(({ name }) => name),
+        programs,
+        problems: [
+          ...(reason !== undefined && images !== 'auto' ? [reason] : []),
+          ...missing.map(({ problem }) => problem),
+        ],
+        ...(reason && images === 'auto' && driver.abilities.seenAt && { imageNote: reason }),
+      }
+    },
   }
 }
 
-export async function dataCapacityOf({
-  config,
-  cache,
-  images,
-}: DataObservation): Promise<DataCapacity> {
-  const checked = await Promise.all(
-    [...config.datasets].map(async ([name, { path }]) => ({
-      name,
-      path,
-      error: await directoryError(path),
-    })),
+async function findContainerPrograms(): Promise<Programs> {
+  const found = await Promise.all(
+    containerPrograms
+      .filter((name) => findProgram(name) !== undefined)
+      .map(async (name) => {
+        const result = await run([name, '--version'], { timeoutMs }).catch(() => undefined)
+        const version = /\d[\w.+~-]{0,63}/.exec(result?.stdout ?? '')?.[0]
+        return version === undefined ? [] : [{ name, version }]
+      }),
   )
-  const missing = checked.filter(({ error }) => error !== undefined)
-  return {
-    cacheBytesMax: cache.bytesMax,
-    ...(cache.keptSinceEpochMs !== undefined && { keptSinceEpochMs: cache.keptSinceEpochMs }),
-    images: images.support,
-    missingDatasets: missing.map(({ name }) => name),
-    problems: [
-      ...(images.problem === undefined ? [] : [images.problem]),
-      ...missing.map(
-        ({ name, path, error }) => `data set ${name} is not offered: ${path} ${error}`,
-      ),
-    ],
+  return found.flat()
+}
+
+/**
+ * Returns a function that reports why a path is unusable. A hung network file system blocks one
+ * `stat` per path, and delays only the first capacity poll that waits for it.
+ */
+function directoryChecker(): (path: string) => Promise<string | undefined> {
+  const pending = new Map<string, Promise<string | undefined>>()
+  return (path) => {
+    const check =
+      pending.get(path) ??
+      new Promise<string | undefined>((resolve) => {
+        const timer = clock.after(timeoutMs, () => resolve('does not respond'))
+        void directoryError(path).then((error) => {
+          timer.stop()
+          pending.delete(path)
+          resolve(error)
+        })
+      })
+    pending.set(path, check)
+    return check
   }
 }
 

@@ -23,6 +23,7 @@ import { manualDrain, refusedWork } from '../views/site/admission-status.ts'
 import { clockOffsets } from '../views/site/clock-offsets.ts'
 import { openRows } from '../views/site/open-items.ts'
 import { claimCommand, peerRows } from '../views/site/site-view.ts'
+import { checkData, checkImages } from './data-findings.ts'
 import type { HealthFacts } from './health-facts.ts'
 import { overdueDebts } from './overdue-debts.ts'
 
@@ -130,6 +131,9 @@ const checks: Readonly<Record<HealthCheck, (input: CheckInput) => Found | undefi
       todo: 'fix bubblewrap or set scheduler.sandbox = "none", then restart the daemon',
     }
   },
+
+  data: checkData,
+  images: checkImages,
 
   config_file({ configError }) {
     return configError === undefined

@@ -14,6 +14,8 @@ export interface PriceTerms {
   readonly memoryMibMax?: number
   readonly coresMin?: number
   readonly coresMax?: number
+  /** Minimum size of a job's inputs and sources, divided by its number of tasks. */
+  readonly bytesMin?: number
   readonly walltimeSecondsMax?: number
   /** Matches only tasks whose entire walltime is within the row's hours. */
   readonly wholeWalltime?: boolean
@@ -24,6 +26,7 @@ export function describePriceTerms(row: PriceTerms): string {
   if (row.gpus !== undefined) parts.push(row.gpus ? 'with GPUs' : 'without GPUs')
   parts.push(rangeText(row.memoryMibMin, row.memoryMibMax, mib))
   parts.push(rangeText(row.coresMin, row.coresMax, coresText))
+  if (row.bytesMin !== undefined) parts.push(`inputs from ${formatBytes(row.bytesMin)} per task`)
   if (row.walltimeSecondsMax !== undefined) {
     parts.push(`up to ${formatDuration(row.walltimeSecondsMax)}`)
   }

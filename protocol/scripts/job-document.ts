@@ -11,6 +11,7 @@ import { describeStageRefusal } from '../rules/jobs/manifest.ts'
 import { changedFilesPattern } from '../rules/jobs/output-names.ts'
 import { parseOutputPatterns } from '../rules/jobs/output-patterns.ts'
 import type { JobChange } from '../rules/jobs/request.ts'
+import { requirementWithContainers } from './container-calls.ts'
 import { environmentOf } from './job-environment.ts'
 import type { JobOptions } from './options/job-options.ts'
 
@@ -83,7 +84,7 @@ export function jobDocument(request: JobRequest): Outcome<JobDocument, BadJob> {
     inputs: request.inputs.treeHash,
     inputs_bytes: request.inputs.sizeBytes,
     outputs,
-    requirements: requirementsOf(options),
+    requirements: requirementsOf(request),
     ...(options.rank !== undefined && { rank: options.rank }),
     policy: options.policy ?? jobDefaults.policy,
     budget: options.budget ?? jobDefaults.budget,
@@ -150,7 +151,9 @@ function memoryMibOf(options: JobOptions, cores: number): number {
   return options.memoryMib ?? jobDefaults.memoryMib
 }
 
-function requirementsOf({ requirements, gpuModel }: JobOptions): string {
+function requirementsOf({ script, options }: JobRequest): string {
+  const { gpuModel } = options
+  const requirements = requirementWithContainers(script, options)
   return gpuModel === undefined ? (requirements ?? '') : withGpuModel(requirements, gpuModel)
 }
 

@@ -71,7 +71,7 @@ t('[VAR-5] [VAR-6] mpirun on two nodes; ranks of a node share a user namespace',
 mpirun sh -c '${asRank}' >ranks
 srun sh -c 'echo $(hostname) $(readlink /proc/self/ns/user); : >up$SLURM_PROCID
   until [ $(ls up? | wc -l) = 4 ]; do sleep 0.1; done' | sort -u | wc -l >namespaces
-false && apptainer exec image.sif true || true
+false && command -v apptainer && apptainer exec image.sif true || true
 `,
   })
   assert.equal(

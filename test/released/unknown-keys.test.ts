@@ -55,6 +55,18 @@ t('are passed over in every record of an offer', () => {
     prices: {
       offset_minutes: 0,
       offset_changes: [{ at_ms: nowMs + 1, offset_minutes: 60 }],
+      bytes_rows: [
+        {
+          name: 'heavy',
+          task: free,
+          core_hour: free,
+          gib_hour: free,
+          gpu_hour: free,
+          factor_permille_max: 1_000,
+          bytes_min: 1,
+          whole_walltime: {},
+        },
+      ],
       rows: [
         {
           name: 'night',

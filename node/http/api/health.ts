@@ -11,6 +11,7 @@ export const healthChecks = {
   submissions: 'warning',
   isolation: 'warning',
   sandbox: 'warning',
+  data: 'warning',
   config_file: 'warning',
   permissions: 'warning',
   bidder: 'warning',
@@ -31,6 +32,7 @@ export const healthChecks = {
   root_key: 'warning',
   drained: 'info',
   config: 'info',
+  images: 'info',
 } as const
 
 export type HealthCheck = keyof typeof healthChecks

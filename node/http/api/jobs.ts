@@ -6,6 +6,7 @@
 import type { TaskReason } from '../../../protocol/rules/jobs/task-reason.ts'
 import type { Unreturned } from '../../../protocol/rules/jobs/unreturned.ts'
 import type { Obstacle, Wait } from '../../../protocol/rules/jobs/wait-reason.ts'
+import type { OfferDataFields } from './offer-data.ts'
 import type { PriceRowResponse } from './prices.ts'
 import type { StagingRow, TransferEstimate } from './transfers.ts'
 import type { AllowanceRow } from './users.ts'
@@ -340,7 +341,7 @@ export interface ResultFile {
   readonly directory?: boolean
 }
 
-export interface OfferRow {
+export interface OfferRow extends OfferDataFields {
   readonly site: string
   readonly own: boolean
   readonly up: boolean

@@ -110,6 +110,7 @@ function rowResponse(row: PriceRow): PriceRowResponse {
     memoryMibMax: row.memory_mib_max,
     coresMin: row.cores_min,
     coresMax: row.cores_max,
+    bytesMin: row.bytes_min,
     walltimeSecondsMax: row.walltime_seconds_max,
   }
   const defined = Object.entries(sizes).filter(([, size]) => size !== undefined)

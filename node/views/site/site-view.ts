@@ -72,6 +72,14 @@ export function offerRow(
       rateGpuHour: String(offer.prices.rows.at(-1)!.gpu_hour),
       prices: priceRows(offer),
     }),
+    ...(offer.data && {
+      data: {
+        origins: offer.data.from,
+        datasets: offer.data.datasets,
+        cacheBytesMax: offer.data.cache_bytes,
+        images: offer.data.gpu_images ? 'gpu' : offer.abilities?.includes('image') ? 'cpu' : 'none',
+      },
+    }),
     scheduler: offer.scheduler,
     attributes,
     sequence: offer.sequence,

@@ -3,6 +3,7 @@
 
 import { clip } from '../../base/clip.ts'
 import { formatCredits } from '../../base/units.ts'
+import { missingContainerProgram } from '../../rules/jobs/container-program.ts'
 import { offeredGpuModels, requiredGpuModel, withGpuModel } from '../../rules/jobs/gpu-model.ts'
 import { checkResourceCombination, checkResources, needsOf } from '../../rules/jobs/needs.ts'
 import { compileRequirement, type Requirement } from '../../rules/jobs/requirements.ts'
@@ -205,6 +206,14 @@ function unsuitable(
   const model = requiredGpuModel(document.requirements)
   if (model !== undefined && !isMet(compiled(withGpuModel(undefined, model)), candidate)) {
     return miss('gpu_model', (sites, alike) => modelObstacle(model, sites, alike))
+  }
+  const program = missingContainerProgram(document.requirements, candidate.attributes)
+  if (program !== undefined) {
+    return miss('requirements', (sites) => ({
+      reason: 'requirements',
+      detail: `runs ${program}, which no ${sites} provides`,
+      advice: 'pass the image with --image instead, or ask a site to install the program',
+    }))
   }
   return miss('requirements', (sites) => ({
     reason: 'requirements',

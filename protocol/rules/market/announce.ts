@@ -24,6 +24,7 @@ import {
   type Shaped,
 } from '../../base/shape.ts'
 import { formatCredits, formatDuration, type Microcredits } from '../../base/units.ts'
+import { missingContainerProgram } from '../jobs/container-program.ts'
 import { weekTime } from '../jobs/hours.ts'
 import type { JobDocument } from '../jobs/job.ts'
 import {
@@ -193,6 +194,10 @@ export function ineligibilityOf(
   const met = requirement === undefined ? ok(true) : requirement(candidate.attributes)
   if (!met.ok) return { reason: 'requirements', detail: met.refusal.detail }
   if (!met.value) {
+    const program = missingContainerProgram(job.requirements, candidate.attributes)
+    if (program !== undefined) {
+      return { reason: 'requirements', detail: `tasks at the site cannot run ${program}` }
+    }
     const values = valuesNamed(job.requirements, candidate.attributes)
     const here = values === '' ? '' : `; ${values}`
     return { reason: 'requirements', detail: `requirement not met: ${job.requirements}${here}` }

@@ -48,6 +48,8 @@ export interface DataCapacity {
   readonly programs?: readonly { readonly name: string; readonly version: string }[]
   /** Messages for the operator about missing programs and paths. */
   readonly problems?: readonly string[]
+  /** Why images are unavailable, if the config leaves that to detection. */
+  readonly imageNote?: string
 }
 
 export function offeredData(rules: DataRules | undefined, capacity: DataCapacity): OfferedData {

@@ -4,8 +4,10 @@ import { healthChecks, type HealthCheck } from '../../../node/http/api/health.ts
 import type { HealthFacts } from '../../../node/monitoring/health-facts.ts'
 import { healthOf } from '../../../node/monitoring/health.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
+import type { DataCapacity } from '../../../protocol/rules/market/site-data.ts'
 import { assert, suite } from '../../harness.ts'
 import {
+  capacity,
   federation,
   happen,
   pass,
@@ -94,6 +96,8 @@ const wrongs: Readonly<Record<HealthCheck, (scene: Scene) => Partial<HealthFacts
     home.tables.set('submitRefusals', new Map([['own', record]]))
   },
   job_accounts: () => ({ accountErrors: ['there is no account grid1 here'] }),
+  data: ({ world, home }) => observeData(world, home, { problems: ['/db does not exist'] }),
+  images: ({ world, home }) => observeData(world, home, { imageNote: 'images require umoci' }),
   isolation: () => ({ exposure: { text: 'tasks can read the keys', todo: 'set accounts.map' } }),
   sandbox: () => ({ sandboxFault: 'bwrap ended with 1: bwrap: No permissions' }),
   bidder({ home, host, world }) {
@@ -279,3 +283,8 @@ t('a missing backup is a finding only at a site that has peers and is not new', 
   const [world, home] = federation(1)
   assert.equal(checksOf({ world, home: home!, host: home! }, 2 * hourMs), [])
 })
+
+function observeData(world: World, site: Site, change: Partial<DataCapacity>): undefined {
+  const data = { cacheBytesMax: 1, images: 'none', missingDatasets: [], ...change } as const
+  happen(world, site, { kind: 'capacityObserved', capacity: capacity({ data }) })
+}

@@ -1,0 +1,33 @@
+// Detects scripts that run Apptainer or Singularity, so that only sites with the program are called.
+
+import { withContainerProgram } from '../rules/jobs/container-program.ts'
+import type { JobOptions } from './options/job-options.ts'
+import { loadedModules, softwareAttribute } from './script-modules.ts'
+import { commandLines } from './script-warnings.ts'
+
+const program = /apptainer|singularity/i
+/** A program that is given with a path does not match, because the job may supply it. */
+const call = /(?:^|[\s;&|(`])(apptainer|singularity)(?:\s+-[\w-]+){0,8}\s+(?:exec|run)\s/
+const existenceCheck = /\b(?:command\s+-v|which|type|hash)\s+(?:apptainer|singularity)\b/
+const printing = /\b(?:echo|printf)\s[^;&|(`]*/g
+
+/** Returns the user's requirement, extended by the container program that the script runs. */
+export function requirementWithContainers(
+  script: string,
+  { requirements, place }: Pick<JobOptions, 'requirements' | 'place'>,
+): string | undefined {
+  if (place === 'home' || program.test(requirements ?? '')) return requirements
+  const software = containerSoftware(script)
+  return software === undefined ? requirements : withContainerProgram(requirements, software)
+}
+
+/** Returns undefined if the script runs no such program, or tests for it and has a fallback. */
+function containerSoftware(script: string): string | undefined {
+  if (!program.test(script)) return undefined
+  const lines = commandLines(script.replaceAll('\\\n', ' ')).map(({ text }) => text)
+  if (lines.some((line) => existenceCheck.test(line))) return undefined
+  const [name] = lines.flatMap((line) => call.exec(line.replaceAll(printing, ''))?.[1] ?? [])
+  if (name === undefined) return undefined
+  const module = loadedModules(script).find((one) => /^(apptainer|singularity)/i.test(one))
+  return module === undefined ? name : softwareAttribute(module).replace('software_', '')
+}
