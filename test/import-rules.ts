@@ -17,7 +17,7 @@ export const orders: Readonly<Record<string, string>> = {
     'model',
   'protocol/scripts':
     'explain-rows | interpreter | site-defaults | site-templates | ' +
-    'script-modules → script-warnings | job-document | directives → ' +
+    'job-document → container-calls → script-modules → script-warnings | directives → ' +
     'encoding-check | job-environment | slurm | pbs | lsf | grid-engine → options',
   node:
     'start | service-manager → open-frontends → open-core → open-storage | open-network → ' +

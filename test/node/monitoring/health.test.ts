@@ -96,8 +96,10 @@ const wrongs: Readonly<Record<HealthCheck, (scene: Scene) => Partial<HealthFacts
     home.tables.set('submitRefusals', new Map([['own', record]]))
   },
   job_accounts: () => ({ accountErrors: ['there is no account grid1 here'] }),
-  data: ({ world, home }) => observeData(world, home, { problems: ['/db does not exist'] }),
-  images: ({ world, home }) => observeData(world, home, { imageNote: 'images require umoci' }),
+  data: ({ world, home }) =>
+    observeData(world, home, { problems: ['data set genomes is not offered'] }),
+  images: ({ world, home }) =>
+    observeData(world, home, { imageNote: 'images require umoci in PATH' }),
   isolation: () => ({ exposure: { text: 'tasks can read the keys', todo: 'set accounts.map' } }),
   sandbox: () => ({ sandboxFault: 'bwrap ended with 1: bwrap: No permissions' }),
   bidder({ home, host, world }) {
