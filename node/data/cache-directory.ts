@@ -2,18 +2,21 @@
 //
 //   files/NAME                   a file, mode 0444; its access time is its last use
 //   images/NAME.BYTES.RANDOM/    a directory; tasks can enter it only if they know its name
+//   unsynced/NAME.BYTES.RANDOM   the boot id, until the files of that directory have been synced
 //   partial/NAME/content         an entry that is being filled, and its scratch files
 //   owners/HASH                  an owner as a JSON string, then the names that it uses, one per line
 //   trash/                       directories that are being deleted
 //   kept-since                   the last use of the most recently used entry that was evicted
-//
-// Only the top directory and images/ can be traversed by other users, and neither can be listed.
 
 import * as fs from 'node:fs/promises'
-import { dirname, join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import { sha256Hex, toHex } from '../../protocol/base/crypto.ts'
 import { entropy } from '../system/entropy.ts'
 import { codeOf, Failure } from '../system/failure.ts'
+import { createFile } from '../system/files.ts'
+import { bootId } from './boot-id.ts'
+import { ignoring, inGroups, removeTree, syncTree, treeBytes } from './cache-tree.ts'
+import { DataError } from './interface.ts'
 
 export interface StoredEntry {
   readonly name: string
@@ -31,6 +34,7 @@ export interface StoredCache {
   readonly keptSinceEpochMs: number
 }
 
+/** Other users can traverse only the top directory and images/, and can list neither. */
 const modes = {
   '': 0o711,
   files: 0o700,
@@ -38,10 +42,8 @@ const modes = {
   partial: 0o700,
   owners: 0o700,
   trash: 0o700,
+  unsynced: 0o700,
 }
-const concurrency = 32
-/** An inode and its directory entry take space even if the file is empty. */
-const inodeBytes = 512
 
 /** Creates the directories that are missing. */
 export async function prepareCache(directory: string, nowEpochMs: number): Promise<void> {
@@ -81,10 +83,16 @@ export async function readCache(
     const usedEpochMs = Math.min(nowEpochMs, Math.round(atimeMs))
     return { name, path, bytes: Number(bytes) || size, modifiedEpochMs: mtimeMs, usedEpochMs }
   }
+  // A power failure may have left these images incomplete.
+  await list('unsynced', async (marker, name) => {
+    if (bootId() !== '' && (await fs.readFile(marker, 'utf8')) === bootId()) return
+    await fs.rename(join(directory, 'images', name), trashPath(directory)).catch(ignoring('ENOENT'))
+    await fs.rm(marker)
+  })
   const entries = [...(await list('files', readEntry)), ...(await list('images', readEntry))]
   const partials = await list('partial', async (path, name) => ({
     ...(await readEntry(path, name)),
-    bytes: await treeBytes(path),
+    bytes: await treeBytes(path).catch(() => 0),
   }))
   const owners = await list('owners', async (path) => {
     const [first = '', ...names] = (await fs.readFile(path, 'utf8')).split('\n')
@@ -129,19 +137,27 @@ export async function publish(
   const handle = await fs.open(content, fs.constants.O_RDONLY | fs.constants.O_NOFOLLOW)
   try {
     const stats = await handle.stat()
-    const bytes = stats.isDirectory() ? await treeBytes(content) : stats.size
+    const bytes = stats.isDirectory() ? await imageBytes(content) : stats.size
     if (bytes > bytesMax) return undefined
     const path = stats.isDirectory()
       ? join(directory, 'images', `${name}.${bytes}.${toHex(entropy.randomBytes(16))}`)
       : join(directory, 'files', name)
     // A power failure must not leave an entry with a valid name and incomplete content.
-    await handle.sync()
+    if (stats.isFile()) await handle.sync()
+    else createFile(join(directory, 'unsynced', basename(path)), bootId(), 0o600)
     await handle.chmod(stats.isDirectory() ? 0o755 : 0o444)
     await fs.rename(content, path)
     return { name, path, bytes, modifiedEpochMs: stats.mtimeMs, usedEpochMs: nowEpochMs }
   } finally {
     await handle.close()
   }
+}
+
+function imageBytes(path: string): Promise<number> {
+  return treeBytes(path).catch((error: unknown) => {
+    if (codeOf(error) !== 'ENAMETOOLONG') throw error
+    throw new DataError('bad_image', 'the image contains a path that is too long')
+  })
 }
 
 /** Records the last use of an entry. Returns false if it was deleted, as by a scratch purge. */
@@ -156,9 +172,21 @@ export function touch({ path, usedEpochMs, modifiedEpochMs }: StoredEntry): Prom
 export async function discard(directory: string, path: string): Promise<void> {
   const stats = await fs.lstat(path).catch(ignoring('ENOENT'))
   if (!stats?.isDirectory()) return fs.rm(path, { force: true })
-  const trash = join(directory, 'trash', toHex(entropy.randomBytes(16)))
+  const trash = trashPath(directory)
   await fs.rename(path, trash)
   await removeTree(trash)
+}
+
+function trashPath(directory: string): string {
+  return join(directory, 'trash', toHex(entropy.randomBytes(16)))
+}
+
+/** Syncs the directory entries that were published without waiting for their many files. */
+export async function syncImages(directory: string, signal: AbortSignal): Promise<void> {
+  for (const name of await fs.readdir(join(directory, 'unsynced'))) {
+    await syncTree(join(directory, 'images', name), signal).catch(ignoring('ENOENT'))
+    await fs.rm(join(directory, 'unsynced', name), { force: true })
+  }
 }
 
 export async function emptyTrash(directory: string): Promise<void> {
@@ -166,68 +194,9 @@ export async function emptyTrash(directory: string): Promise<void> {
   for (const name of await fs.readdir(trash)) await removeTree(join(trash, name))
 }
 
-/** Removes a tree that no other process modifies, even if its directories are read-only. */
-export async function removeTree(path: string): Promise<void> {
-  await walk(Buffer.from(path), { onFile: fs.unlink, onLeave: fs.rmdir }).catch(ignoring('ENOENT'))
-}
-
-/** Returns the size of a tree. Files with several hard links count once. */
-export async function treeBytes(path: string): Promise<number> {
-  const linked = new Set<number>()
-  let bytes = 0
-  const add = async (one: Buffer): Promise<void> => {
-    const stats = await fs.lstat(one)
-    if (stats.isFile() && stats.nlink > 1) {
-      if (linked.has(stats.ino)) return
-      linked.add(stats.ino)
-    }
-    bytes += Math.max(inodeBytes, stats.size)
-  }
-  await walk(Buffer.from(path), { onFile: add, onLeave: add })
-  return bytes
-}
-
-/** Paths are buffers because names in an image need not be UTF-8. Links are never followed. */
-async function walk(
-  path: Buffer,
-  visitor: { onFile(path: Buffer): Promise<void>; onLeave(path: Buffer): Promise<void> },
-): Promise<void> {
-  const stats = await fs.lstat(path)
-  if (!stats.isDirectory()) return visitor.onFile(path)
-  if ((stats.mode & 0o700) !== 0o700) await fs.chmod(path, (stats.mode & 0o777) | 0o700)
-  const children = await fs.readdir(path, { withFileTypes: true, encoding: 'buffer' })
-  const pathOf = ({ name }: { name: Buffer }): Buffer =>
-    Buffer.concat([path, Buffer.from('/'), name])
-  await inGroups(
-    children.filter((child) => !child.isDirectory()),
-    (child) => visitor.onFile(pathOf(child)),
-  )
-  for (const child of children) if (child.isDirectory()) await walk(pathOf(child), visitor)
-  await visitor.onLeave(path)
-}
-
 /** Returns the size of the file system that contains `path`, or will contain it. */
 export async function diskBytes(path: string): Promise<number> {
   const stats = await fs.statfs(path).catch(() => undefined)
   if (stats) return stats.blocks * stats.bsize
   return dirname(path) === path ? 0 : diskBytes(dirname(path))
-}
-
-/** Maps items with bounded concurrency. */
-export async function inGroups<T, R>(
-  items: readonly T[],
-  map: (item: T) => Promise<R>,
-): Promise<R[]> {
-  const results: R[] = []
-  for (let start = 0; start < items.length; start += concurrency) {
-    results.push(...(await Promise.all(items.slice(start, start + concurrency).map(map))))
-  }
-  return results
-}
-
-function ignoring(...codes: readonly string[]): (error: unknown) => undefined {
-  return (error) => {
-    if (codes.includes(codeOf(error))) return undefined
-    throw error
-  }
 }

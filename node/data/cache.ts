@@ -13,6 +13,7 @@ import { codeOf, messageOf } from '../system/failure.ts'
 import type { Logger } from '../system/logger.ts'
 import * as disk from './cache-directory.ts'
 import { createCacheIndex } from './cache-index.ts'
+import { inGroups, removeTree } from './cache-tree.ts'
 import { DataError, type CacheRequest, type DataCache } from './interface.ts'
 
 export interface DataCacheOptions {
@@ -32,7 +33,7 @@ interface Fill {
 }
 
 const partialLifetimeMs = 24 * 3_600_000
-const trimEveryMs = 600_000
+const maintenanceEveryMs = 120_000
 
 export async function openDataCache(options: DataCacheOptions): Promise<DataCache> {
   const { counters, logger } = options
@@ -53,7 +54,8 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
   let keptSinceEpochMs = stored?.keptSinceEpochMs ?? 0
   /** Serializes the writes to the files of owners and to `kept-since`. */
   let journal = Promise.resolve()
-  let isClosed = false
+  const closing = new AbortController()
+  let synced = Promise.resolve()
 
   const byUse = (a: disk.StoredEntry, b: disk.StoredEntry): number => a.usedEpochMs - b.usedEpochMs
   for (const [owner, names] of stored?.owners ?? []) {
@@ -63,7 +65,14 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
   for (const entry of stored?.entries.toSorted(byUse) ?? []) index.add(entry)
   for (const entry of stored?.partials.toSorted(byUse) ?? []) partials.add(entry)
   const emptied = stored && disk.emptyTrash(directory).catch(warn)
-  const timer = clock.every(trimEveryMs, () => void trim().catch(warn))
+  const timer = clock.every(maintenanceEveryMs, () => {
+    trim().catch(warn)
+    if (keptSinceEpochMs === 0) return
+    // The kernel has usually written the files by now, which makes this cheap.
+    synced = synced
+      .then(() => disk.syncImages(directory, closing.signal))
+      .catch((error: unknown) => (closing.signal.aborted ? undefined : warn(error)))
+  })
 
   const usedBytes = (): number => index.bytes() + partials.bytes() + reservedBytes
 
@@ -77,7 +86,7 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
     if (entries.length === 0) return
     const earlier = Promise.all(entries.flatMap(({ name }) => deletions.get(name) ?? []))
     const deleted = earlier.then(() =>
-      disk.inGroups(entries, ({ path }) => disk.discard(directory, path).catch(warn)),
+      inGroups(entries, ({ path }) => disk.discard(directory, path).catch(warn)),
     )
     for (const { name } of entries) deletions.set(name, deleted)
     await deleted
@@ -171,7 +180,7 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
     } finally {
       reservedBytes -= sizeBytes
       if (isResumable) partials.add({ ...partial, usedEpochMs: clock.now() })
-      else await disk.removeTree(path).catch(warn)
+      else await removeTree(path).catch(warn)
     }
   }
 
@@ -196,7 +205,7 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
     fill.waiters.add(request)
     try {
       await new Promise<void>((resolve, reject) => {
-        signal.addEventListener('abort', (abort = () => reject(signal.reason)))
+        signal.addEventListener('abort', (abort = () => reject(signal.reason as Error)))
         fill.done.then(resolve, reject)
       })
     } catch (error) {
@@ -239,7 +248,7 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
       try {
         for (;;) {
           signal.throwIfAborted()
-          if (isClosed) throw new DataError('unavailable', 'the data cache is closed')
+          if (closing.signal.aborted) throw new DataError('unavailable', 'the data cache is closed')
           const entry = index.get(name)
           if (!entry) {
             isHit = false
@@ -266,7 +275,7 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
       for (const entry of entries) entry.usedEpochMs = clock.now()
       for (const name of names) index.unpin(name)
       await record(() => rm(disk.ownerPath(directory, owner), { force: true }))
-      await disk.inGroups(entries, disk.touch)
+      await inGroups(entries, disk.touch)
       await evict(usedBytes() - bytesMax())
     },
     owners: () => [...owners.keys()],
@@ -278,11 +287,11 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
       bytesMax: bytesMax(),
     }),
     async close() {
-      isClosed = true
+      closing.abort()
       timer.stop()
       for (const { controller } of fills.values()) controller.abort()
       await Promise.allSettled([...fills.values()].map(({ done }) => done))
-      await Promise.all([emptied, journal, ...deletions.values()])
+      await Promise.all([emptied, synced, journal, ...deletions.values()])
     },
   }
 }

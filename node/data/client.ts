@@ -70,11 +70,11 @@ export function openHttpClient(options: HttpClientOptions): HttpClient {
       if (requests === 0 && pools.delete(other)) agent.destroy()
     }
     const agent = new http.Agent({ keepAlive: true, maxFreeSockets: 16, timeout: keepAliveMs })
-    agent.createConnection = (connectOptions, done) => {
+    agent.createConnection = (connectOptions, deliver) => {
       const { attempt } = connectOptions as { attempt: AbortSignal }
       connectWithin(route, network, connectTimeoutMs, attempt).then(
-        (socket) => done?.(null, socket),
-        (error: unknown) => (done as (error: Error) => void)(networkError(error)),
+        (socket) => deliver?.(null, socket),
+        (error: unknown) => (deliver as (error: Error) => void)(networkError(error)),
       )
       return undefined
     }
@@ -168,7 +168,7 @@ function connectWithin(
   signal.addEventListener('abort', abort)
   return new Promise<Socket>((resolve, reject) => {
     // Name resolution cannot be aborted, so the result does not wait for it.
-    connecting.signal.addEventListener('abort', () => reject(connecting.signal.reason))
+    connecting.signal.addEventListener('abort', () => reject(connecting.signal.reason as Error))
     openConnection(route, network, connecting.signal).then(resolve, reject)
   }).finally(() => {
     timer.stop()
@@ -243,6 +243,8 @@ function isRedirect(status: number, { method = 'GET' }: HttpRequest): boolean {
 }
 
 function responseOf(body: IncomingMessage): HttpResponse {
-  const headers = Object.entries(body.headers).map(([name, value]) => [name, String(value)])
+  const headers = Object.entries(body.headers).map(
+    ([name, value]) => [name, String(value)] as const,
+  )
   return { status: body.statusCode ?? 0, headers: Object.fromEntries(headers), body }
 }

@@ -7,6 +7,7 @@ import { lookup } from 'node:dns/promises'
 import { once } from 'node:events'
 import { connect, isIP, isIPv6, type Socket, type TcpNetConnectOpts } from 'node:net'
 import { networkInterfaces } from 'node:os'
+import type { SecureContext } from 'node:tls'
 import { isPublicAddress } from './guard.ts'
 import { DataError } from './interface.ts'
 import { hostOf, openTunnel, portOf } from './proxy.ts'
@@ -28,6 +29,9 @@ export interface Route {
 
 /** The number of addresses of one name that are tried through a proxy. */
 const tunnelAttemptsMax = 4
+
+/** Is created at the first TLS connection, because loading the certificates takes time. */
+let sharedContext: SecureContext | undefined
 
 export const systemNetwork: Network = {
   resolve: async (name) => (await lookup(name, { all: true })).map(({ address }) => address),
@@ -128,8 +132,6 @@ async function secure(socket: Socket, url: URL, signal: AbortSignal): Promise<So
   const options = { socket, host, secureContext, ...(isIP(host) ? {} : { servername: host }) }
   return established(tls.connect(options), 'secureConnect', signal)
 }
-
-let sharedContext: import('node:tls').SecureContext | undefined
 
 async function established(socket: Socket, event: string, signal: AbortSignal): Promise<Socket> {
   // An error between two steps must not be unhandled. The next step sees the closed socket.

@@ -3,11 +3,12 @@
 // Invariants: each byte is written once, so the checksum covers what the file finally contains. The
 // record never claims more than was written. After a reboot only its synced part is trusted.
 
-import { constants, readFileSync } from 'node:fs'
+import { constants } from 'node:fs'
 import { open, readFile, rm, type FileHandle } from 'node:fs/promises'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Source } from '../../protocol/rules/jobs/data/data-list.ts'
 import { Failure } from '../system/failure.ts'
+import { bootId } from './boot-id.ts'
 import { createSha256 } from './sha256.ts'
 
 /** The bytes from `start` up to `next` are in the file. `end` is exclusive. */
@@ -141,16 +142,6 @@ async function restore(
   for (const [index, range] of ranges.entries()) {
     const next = positions[index] ?? 0
     if (next > range.start && next <= Math.min(range.end, file.size)) range.next = next
-  }
-}
-
-let knownBootId: string | undefined
-
-function bootId(): string {
-  try {
-    return (knownBootId ??= readFileSync('/proc/sys/kernel/random/boot_id', 'latin1').trim())
-  } catch {
-    return (knownBootId = '')
   }
 }
 

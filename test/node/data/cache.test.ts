@@ -1,0 +1,208 @@
+// Tests the data cache: names, shared fills, owners, eviction and directories [DATA-10] [DATA-12].
+
+import { execFileSync } from 'node:child_process'
+import * as fs from 'node:fs'
+import { basename, dirname, join } from 'node:path'
+import { Readable } from 'node:stream'
+import { adoptFile } from '../../../node/data/adopt.ts'
+import { syncImages } from '../../../node/data/cache-directory.ts'
+import { openDataCache } from '../../../node/data/cache.ts'
+import { DataError, type CacheRequest } from '../../../node/data/interface.ts'
+import { openCounters } from '../../../node/system/counters.ts'
+import { sha256Hex } from '../../../protocol/base/crypto.ts'
+import { sourceCacheName } from '../../../protocol/rules/jobs/data/cache-name.ts'
+import { assert, eventually, suite, type Context } from '../../harness.ts'
+
+const t = suite('data cache')
+
+async function open(ctx: Context, directory = join(ctx.tmp(), 'cache'), limit = { bytes: 300 }) {
+  const logger = { warn: (_: string, fields: unknown) => assert.fail(JSON.stringify(fields)) }
+  const counters = openCounters()
+  const cache = await openDataCache({ directory, bytesMax: () => limit.bytes, counters, logger })
+  ctx.after(() => cache.close())
+  const get = (label: string, more: Partial<CacheRequest> = {}) =>
+    cache.acquire({
+      name: sha256Hex(label),
+      sizeBytes: 100,
+      signal: ctx.signal,
+      fill: async (path) => fs.writeFileSync(path, label.padEnd(100)),
+      ...more,
+    })
+  const list = (part: string) => fs.readdirSync(join(directory, part))
+  const has = (labels: string) =>
+    labels
+      .split('')
+      .filter((label) => list('files').includes(sha256Hex(label)))
+      .join('')
+  return { cache, directory, limit, counters, get, list, has }
+}
+
+t('a checksum alone names only anonymous files from public servers', () => {
+  const file = { url: 'https://a.test/x', size_bytes: 1, sha256: sha256Hex('x') }
+  const name = (more: object, ownerKey = 'ann') =>
+    sourceCacheName({ ...file, ...more }, { ownerKey, from: ['public', 'https://inner.test'] })
+  assert.equal(name({ url: 'https://mirror.test/y' }, 'bob'), name({}))
+  const names = [
+    name({}),
+    name({ secret: 's' }),
+    name({ secret: 's' }, 'bob'),
+    name({ url: 'https://inner.test/x' }),
+    name({ url: 'http://a.test/x' }),
+    ...[{}, { etag: '"2"' }, { offset: 0 }, { url: 'https://a.test/y' }].map((more) =>
+      name({ sha256: undefined, etag: '"1"', ...more }),
+    ),
+  ]
+  assert.equal(new Set(names).size, names.length)
+})
+
+t('an entry is filled once, is read-only, and is refilled after a purge', async (ctx) => {
+  const { get, counters, directory, list } = await open(ctx)
+  assert.equal(fs.existsSync(directory), false)
+  const { path, isHit } = await get('a')
+  assert.equal([isHit, (await get('a')).isHit], [false, true])
+  const modes = [path, dirname(path), directory].map((one) => fs.statSync(one).mode & 0o777)
+  assert.equal(modes, [0o444, 0o700, 0o711])
+  assert.equal(counters.all(), { cache_misses: 1, cache_hits: 1, cache_hit_bytes: 100 })
+  assert.equal(list('partial'), [])
+  fs.rmSync(directory, { recursive: true })
+  assert.equal((await get('a', { owner: 'one' })).isHit, false)
+})
+
+t('the least recently used entry without an owner is evicted', async (ctx) => {
+  const { cache, get, has, limit } = await open(ctx)
+  await get('a', { owner: 'one' })
+  await get('b')
+  const usedEpochMs = Date.now()
+  for (const label of 'cbd') await get(label)
+  assert.equal(has('abcd'), 'abd')
+  assert.ok(cache.keptSinceEpochMs() >= usedEpochMs)
+  const error = await assert.rejects(get('e', { sizeBytes: 201 }), /only 200 ?B/)
+  assert.equal([(error as DataError).code, has('abd')], ['cache_full', 'abd'])
+  limit.bytes = 50
+  await cache.trim()
+  assert.equal(cache.usage(), { bytes: 100, bytesInUse: 100, bytesMax: 50 })
+  await cache.release('one')
+  assert.equal(has('abcd'), '')
+})
+
+t('owners, the order of use and the eviction time survive a restart', async (ctx) => {
+  const first = await open(ctx)
+  await first.get('a', { owner: 'one' })
+  for (const label of 'xbc') await first.get(label)
+  await first.cache.close()
+  fs.utimesSync(join(first.directory, 'files', sha256Hex('c')), 1, 1)
+  const { cache, get, has } = await open(ctx, first.directory)
+  assert.equal(
+    [cache.owners(), cache.keptSinceEpochMs()],
+    [['one'], first.cache.keptSinceEpochMs()],
+  )
+  await get('d')
+  assert.equal(has('abcd'), 'abd')
+  await get('e', { sizeBytes: 200 })
+  assert.equal(has('abde'), 'ae')
+})
+
+t('callers share a fill, which outlives the caller that started it', async (ctx) => {
+  const { get, counters } = await open(ctx)
+  const [leader, proceed] = [new AbortController(), Promise.withResolvers<void>()]
+  const fill: CacheRequest['fill'] = async (path, signal, onBytes) => {
+    await proceed.promise
+    signal.throwIfAborted()
+    onBytes(7)
+    fs.writeFileSync(path, 'shared')
+  }
+  const progress: number[] = []
+  const first = get('a', { fill, signal: leader.signal })
+  const second = get('a', { onBytes: (bytes) => progress.push(bytes) })
+  leader.abort(new Error('cancelled'))
+  await assert.rejects(first, /cancelled/)
+  proceed.resolve()
+  assert.equal(fs.readFileSync((await second).path, 'utf8'), 'shared')
+  assert.equal([progress, counters.all()], [[7], { cache_misses: 1 }])
+})
+
+t('a failed fill fails only the callers with the same source', async (ctx) => {
+  const { get } = await open(ctx)
+  const fill = () => Promise.reject(new DataError('gone', '404'))
+  const requests = [{ fill, fillKey: 'bad' }, { fillKey: 'bad' }, { fillKey: 'good' }]
+  const results = await Promise.allSettled(requests.map((more) => get('a', more)))
+  assert.equal(
+    results.map(({ status }) => status),
+    ['rejected', 'rejected', 'fulfilled'],
+  )
+})
+
+t('an interrupted fill is kept for a day, or until its space is needed', async (ctx) => {
+  const first = await open(ctx)
+  const fill: CacheRequest['fill'] = async (path) => {
+    fs.writeFileSync(path, 'half')
+    throw new DataError('unavailable', 'cut')
+  }
+  for (const label of 'abc') await assert.rejects(first.get(label, { fill }), /cut/)
+  await first.cache.close()
+  fs.utimesSync(join(first.directory, 'partial', sha256Hex('c')), 1, 1)
+  const { cache, get, list, limit } = await open(ctx, first.directory, { bytes: 2 ** 20 })
+  await cache.trim()
+  const { path } = await get('a', { fill: async (one) => fs.appendFileSync(one, ' and half') })
+  assert.equal(fs.readFileSync(path, 'utf8'), 'half and half')
+  assert.equal(list('partial'), [sha256Hex('b')])
+  limit.bytes = 300
+  await get('d')
+  assert.equal([list('partial').length, list('files').length], [0, 2])
+})
+
+const fillImage: CacheRequest['fill'] = async (path) => {
+  fs.mkdirSync(join(path, 'usr'), { recursive: true })
+  fs.writeFileSync(join(path, 'usr/program'), Buffer.alloc(50_000))
+  fs.writeFileSync(`${path}.scratch`, 'x')
+  fs.symlinkSync('../../../kept-since', join(path, 'link'))
+  fs.chmodSync(join(path, 'usr'), 0o555)
+}
+
+t('a directory gets a secret name and its actual size, and can be evicted', async (ctx) => {
+  const first = await open(ctx, undefined, { bytes: 2 ** 20 })
+  await assert.rejects(first.get('i', { fill: fillImage }), /exceeds/)
+  const { path } = await first.get('i', { fill: fillImage, sizeBytes: 2 ** 20 })
+  assert.match(basename(path), /\.[0-9a-f]{32}$/)
+  assert.equal(fs.statSync(dirname(path)).mode & 0o777, 0o711)
+  await syncImages(first.directory, ctx.signal)
+  const { cache, get, list, limit } = await open(ctx, first.directory, first.limit)
+  assert.equal(await get('i'), { path, isHit: true })
+  assert.ok(cache.usage().bytes > 50_000 && cache.usage().bytes < 70_000)
+  limit.bytes = 1
+  await cache.trim()
+  assert.equal(['images', 'trash', 'partial', 'unsynced'].flatMap(list), [])
+  assert.ok(list('').includes('kept-since'))
+})
+
+t('a directory that was not synced before a reboot is discarded', async (ctx) => {
+  const first = await open(ctx, undefined, { bytes: 2 ** 20 })
+  const { path } = await first.get('i', { fill: fillImage, sizeBytes: 2 ** 20 })
+  fs.writeFileSync(join(first.directory, 'unsynced', basename(path)), 'earlier-boot')
+  const { cache, list } = await open(ctx, first.directory)
+  assert.equal(cache.usage().bytes, 0)
+  await eventually(() => [...list('images'), ...list('trash')].length === 0)
+})
+
+t('a tree that is deeper than the limit for paths is rejected and removed', async (ctx) => {
+  const { get, list } = await open(ctx)
+  const fill = async (path: string) =>
+    void execFileSync('mkdir', ['-p', `${path}${`/${'d'.repeat(200)}`.repeat(50)}`])
+  await assert.rejects(get('i', { fill }), /too long/)
+  assert.equal(list('partial'), [])
+})
+
+t('an adopted file is verified', async (ctx) => {
+  const { cache } = await open(ctx)
+  const adopt = (content: string) =>
+    adoptFile(cache, {
+      name: sha256Hex('a'),
+      sizeBytes: 4,
+      sha256: sha256Hex('good'),
+      open: () => Readable.from([Buffer.from(content)]),
+      signal: ctx.signal,
+    })
+  await assert.rejects(adopt('evil'), /has the SHA-256/)
+  await assert.rejects(adopt('longer'), /grew/)
+  assert.equal(fs.readFileSync((await adopt('good')).path, 'utf8'), 'good')
+})
