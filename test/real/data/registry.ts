@@ -4,6 +4,7 @@ import { copyFileSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } fro
 import { dirname, join } from 'node:path'
 import { freePort } from '../free-ports.ts'
 import { programPath, runProgram, startServer, type Scope } from './service.ts'
+import type { TokenService } from './token-service.ts'
 
 export interface Registry {
   /** `127.0.0.1:PORT` */
@@ -30,10 +31,14 @@ export function busyboxRoot(scope: Scope, files: Readonly<Record<string, string>
   return root
 }
 
-/** @param login makes the registry private, with basic authentication */
+/**
+ * @param login makes the registry private, with basic authentication
+ * @param tokens makes the registry require the tokens of this service
+ */
 export async function startRegistry(
   scope: Scope,
   login?: { readonly username: string; readonly password: string },
+  tokens?: TokenService,
 ): Promise<Registry> {
   const [directory, port] = [scope.tmp(), await freePort()]
   const [host, passwords] = [`127.0.0.1:${port}`, join(directory, 'htpasswd')]
@@ -43,6 +48,7 @@ export async function startRegistry(
     storage: { filesystem: { rootdirectory: join(directory, 'storage') } },
     http: { addr: host },
     ...(login && { auth: { htpasswd: { realm: 'test', path: passwords } } }),
+    ...(tokens && { auth: { token: tokens.config } }),
   }
   writeFileSync(join(directory, 'config.yml'), JSON.stringify(config))
   await startServer(scope, ['docker-registry', 'serve', 'config.yml'], { directory, port })
@@ -62,6 +68,7 @@ export async function startRegistry(
       if (variables.length > 0) runProgram(scope, 'umoci', ['config', ...image, ...variables])
       const url = `docker://${host}/${name}`
       const credentials = login ? ['--dest-creds', `${login.username}:${login.password}`] : []
+      if (tokens) credentials.push('--dest-registry-token', tokens.pushToken(name.split(':')[0]!))
       const options = ['--insecure-policy', '--dest-tls-verify=false', ...credentials]
       runProgram(scope, 'skopeo', ['copy', ...options, `oci:${layout}:1`, url])
       return url

@@ -1,0 +1,156 @@
+// Resolves images at a real registry, with and without authentication [IMAGE-1].
+
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { Readable } from 'node:stream'
+import { openHttpClient } from '../../../node/data/client.ts'
+import type { HttpClient } from '../../../node/data/interface.ts'
+import { findLogin } from '../../../node/data/registry-login.ts'
+import { parseChallenge, revealsPassword } from '../../../node/data/registry-token.ts'
+import { parseImageReference, resolveImage } from '../../../node/data/registry.ts'
+import { sha256Hex } from '../../../protocol/base/crypto.ts'
+import { assert, suite } from '../../harness.ts'
+import { startRegistry, type Registry } from '../../real/data/registry.ts'
+import { startTokenService, type TokenService } from '../../real/data/token-service.ts'
+
+const t = suite('registry')
+const login = { username: 'ada', password: 'correct-horse' }
+const loginEnv = { APPTAINER_DOCKER_USERNAME: 'ada', APPTAINER_DOCKER_PASSWORD: login.password }
+const signal = new AbortController().signal
+let client: HttpClient
+let tokens: TokenService
+let registry: Registry
+let root = ''
+
+t.before(async (ctx) => {
+  client = openHttpClient({ environment: {} })
+  ctx.after(() => client.close())
+  tokens = await startTokenService(ctx, login)
+  registry = await startRegistry(ctx, undefined, tokens)
+  root = ctx.tmp()
+  writeFileSync(join(root, 'file'), 'content')
+  registry.push(root, 'public/tool:1')
+  registry.push(root, 'lab/tool:1')
+})
+
+const resolve = (name: string, env = {}) =>
+  resolveImage({ client, env, signal }, `docker://${registry.host}/${name}`)
+const failure = (promise: Promise<unknown>): Promise<string> =>
+  promise.then(
+    () => 'no error',
+    (error: Error) => error.message,
+  )
+
+t("references get Docker's defaults", () => {
+  const digest = `sha256:${'a'.repeat(64)}`
+  const parts = (text: string): string => {
+    const { registry: host, origin, repository, version } = parseImageReference(`docker://${text}`)
+    return [origin.split(':')[0], host, repository, version].join(' ')
+  }
+  assert.equal(parts('alpine'), 'https docker.io library/alpine latest')
+  assert.equal(parts('docker.io/alpine:3.20'), 'https docker.io library/alpine 3.20')
+  assert.equal(parts('bio/bwa:0.7'), 'https docker.io bio/bwa 0.7')
+  assert.equal(parts(`i.example:8443/bwa:1@${digest}`), `https i.example:8443 bwa ${digest}`)
+  assert.equal(parts('localhost:5000/a/b'), 'http localhost:5000 a/b latest')
+  assert.equal(parts('127.0.0.1.example/a'), 'https 127.0.0.1.example a latest')
+  for (const text of ['', 'Bio/bwa', 'a/../b', 'a@sha256:12', 'a:', 'u:p@i.example/a']) {
+    assert.throws(() => parts(text), /^invalid image/)
+  }
+})
+
+t('a public image needs no secret, even if the user has a login', async () => {
+  const { image, secret, origins } = await resolve('public/tool:1', loginEnv)
+  assert.equal([secret, origins], [undefined, [registry.origin, tokens.origin]])
+  assert.equal(image.platforms[0]!.manifest.sha256, image.digest)
+  assert.equal(image.platforms[0]!.layers[0]!.secret, undefined)
+  assert.equal((await resolve(`public/tool@sha256:${image.digest}`)).image, image)
+})
+
+t('a private image has a secret, and its hosts do not need the token service', async () => {
+  const { image, secret, origins, notes } = await resolve('lab/tool:1', loginEnv)
+  assert.equal([origins, notes], [[registry.origin], []])
+  assert.equal(secret?.kind === 'registry' && secret.realm, `${tokens.origin}/token`)
+  assert.equal(image.platforms[0]!.layers[0]!.secret, secret?.name)
+})
+
+t('a wrong tag, repository or login has its own message', async () => {
+  const wrong = { ...loginEnv, APPTAINER_DOCKER_PASSWORD: 'wrong' }
+  assert.match(await failure(resolve('public/tool:2')), /^public\/tool:2: 404 Not Found; .* tag$/)
+  assert.match(await failure(resolve('lab/none:1', loginEnv)), /404 Not Found/)
+  assert.match(await failure(resolve('lab/tool:1')), /does not exist or needs a login/)
+  assert.match(await failure(resolve('lab/tool:1', wrong)), /rejects the login of ada from APPT/)
+})
+
+t('hosts get the password of a registry without tokens only by consent', async (ctx) => {
+  const basic = await startRegistry(ctx, login)
+  const url = basic.push(root, 'lab/tool:1')
+  assert.match(
+    await failure(resolveImage({ client, env: loginEnv, signal }, url)),
+    /hosts would receive your password/,
+  )
+  const env = { ...loginEnv, GRIDNODE_SHARE_LOGIN: basic.host }
+  assert.match((await resolveImage({ client, env, signal }, url)).notes[0]!, /receive the password/)
+  assert.ok(revealsPassword(btoa(login.password), login))
+})
+
+t('an index yields one verified platform for each Linux architecture', async () => {
+  const blob = (mediaType: string, text: string) => ({
+    mediaType,
+    digest: `sha256:${sha256Hex(text)}`,
+    size: text.length,
+  })
+  const layers = [blob('application/vnd.docker.image.rootfs.diff.tar.gzip', 'layer')]
+  const manifest = JSON.stringify({ config: blob('config', '{}'), layers })
+  const manifests = ['linux/amd64', 'unknown/unknown', 'windows/386', 'linux/arm64', 'linux/arm64']
+    .map((name) => name.split('/'))
+    .map(([os, architecture]) => ({
+      ...blob('manifest', manifest),
+      platform: { os, architecture },
+    }))
+  const serving = (content: string): HttpClient => ({
+    close() {},
+    request: async ({ url }) => ({
+      status: 200,
+      headers: {},
+      body: Readable.from([
+        Buffer.from(url.endsWith('/1') ? JSON.stringify({ manifests }) : content),
+      ]),
+      redirectOrigins: url.includes('/blobs/') ? ['https://blobs.example'] : [],
+    }),
+  })
+  const from = (content: string) =>
+    resolveImage({ client: serving(content), env: {}, signal }, 'docker://i.example/a:1')
+  const { image, origins } = await from(manifest)
+  assert.equal(
+    image.platforms.map(({ arch }) => arch),
+    ['x86_64', 'aarch64'],
+  )
+  assert.equal(origins, ['https://i.example', 'https://blobs.example'])
+  assert.match(await failure(from(`${manifest} `)), /does not match sha256:/)
+})
+
+t('the most specific login of the first file applies', (ctx) => {
+  const HOME = ctx.tmp()
+  const write = (directory: string, name: string, users: Record<string, string>): void => {
+    const auths = Object.entries(users).map(([key, user]) => [key, { auth: btoa(`${user}:p:w`) }])
+    mkdirSync(join(HOME, directory), { recursive: true })
+    writeFileSync(join(HOME, directory, name), JSON.stringify({ auths: Object.fromEntries(auths) }))
+  }
+  write('.docker', 'config.json', { 'https://index.docker.io/v1/': 'hub', 'i.example': 'docker' })
+  write('.config/containers', 'auth.json', { 'i.example': 'all', 'i.example/lab': 'lab' })
+  const found = (name: string) => findLogin({ HOME }, parseImageReference(`docker://${name}`))
+  assert.equal(
+    ['a', 'i.example/lab/a', 'i.example/lab2/a', 'i.example.org/a'].map((n) => found(n)?.username),
+    ['hub', 'lab', 'all', undefined],
+  )
+  assert.equal(found('a')?.password, 'p:w')
+})
+
+t('a challenge names only an HTTP token service', () => {
+  assert.equal(parseChallenge('Bearer service=s,realm="https://t.example/a,b",scope="x"'), {
+    kind: 'bearer',
+    realm: 'https://t.example/a,b',
+    service: 's',
+  })
+  assert.equal(parseChallenge('Bearer realm="file:///a"'), undefined)
+})
