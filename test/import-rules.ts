@@ -16,7 +16,7 @@ export const orders: Readonly<Record<string, string>> = {
     'step → timers → restart | refresh → operator | federation → home | host → ledger → links → ' +
     'model',
   'protocol/scripts':
-    'explain-rows | interpreter | site-defaults | site-templates | ' +
+    'explain-rows | interpreter | site-defaults | site-templates → ' +
     'job-document → container-calls → script-modules → script-warnings | directives → ' +
     'encoding-check | job-environment | slurm | pbs | lsf | grid-engine → options',
   node:

@@ -22,7 +22,8 @@ import {
   witnessesMax,
 } from '../../../protocol/rules/ledger/statement.ts'
 import { entryKey } from '../../../protocol/rules/ledger/tables.ts'
-import type { EvidenceDocument, EvidenceRow, FederationResponse } from '../../http/api/jobs.ts'
+import type { EvidenceDocument, EvidenceRow } from '../../http/api/evidence.ts'
+import type { FederationResponse } from '../../http/api/jobs.ts'
 import type {
   DigestResponse,
   DocumentsResponse,

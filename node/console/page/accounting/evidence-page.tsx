@@ -1,7 +1,7 @@
 // The Evidence page: proofs of misbehavior by a site, with the conflicting signed notes side by
 // side.
 
-import type { EvidenceDocument, EvidenceRow } from '../../../http/api/jobs.ts'
+import type { EvidenceDocument, EvidenceRow } from '../../../http/api/evidence.ts'
 import { Command, Refusal, Table, type Column } from '../shared/components.tsx'
 import { plain, sentence } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'

@@ -1,7 +1,7 @@
 // Warns auditors that there is evidence against a site. The ledgers may still pass verification,
 // because each contains only one of the conflicting statements.
 
-import type { EvidenceRow } from '../../../http/api/jobs.ts'
+import type { EvidenceRow } from '../../../http/api/evidence.ts'
 import { sentence } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { useResponse } from '../shared/live.ts'
