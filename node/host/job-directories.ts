@@ -37,6 +37,14 @@ export interface DirectoryPlan {
   readonly environment: TaskEnvironment
   /** Whether the task runs under a batch scheduler, whose commands it could call. */
   readonly isBatchHost?: boolean
+  /** [DATA-4] Set if the tasks have different inputs. `manifest` then has the common files. */
+  readonly inputsOf?: ((task: number) => TaskInputs) | undefined
+}
+
+export interface TaskInputs {
+  readonly manifest: Manifest
+  /** The value of GRIDNODE_INPUT. */
+  readonly input: string | undefined
 }
 
 interface Storage {
@@ -70,8 +78,10 @@ export async function createTaskDirectories(
   const { tranche, account } = plan
   if (!account || !usesSudo()) return createAll(storage, plan, signal)
   const all = [...rangesValues(tranche.tasks)]
+  const isLarge = (task: number): boolean =>
+    sizeOf(plan.inputsOf?.(task).manifest ?? plan.manifest) > smallBytes
   // Both copies exist briefly, so large trees are copied one at a time.
-  const batchSize = sizeOf(plan.manifest) > smallBytes ? 1 : smallBatchSize
+  const batchSize = (plan.inputsOf ? all : all.slice(0, 1)).some(isLarge) ? 1 : smallBatchSize
   for (let at = 0; at < all.length; at += batchSize) {
     const tasks = all.slice(at, at + batchSize)
     const prepared = {
@@ -90,11 +100,29 @@ async function createAll(
   plan: DirectoryPlan,
   signal: AbortSignal,
 ): Promise<void> {
+  const { inputsOf } = plan
+  if (inputsOf) {
+    return inParallel(rangesValues(plan.tranche.tasks), concurrency, (task) =>
+      createAll(storage, planForTask(plan, task, inputsOf(task)), signal),
+    )
+  }
   const left = await createSmall(storage, plan, signal)
   await inParallel(left, concurrency, async (task) => {
     signal.throwIfAborted()
     await createOne(storage, plan, { task, signal })
   })
+}
+
+function planForTask(plan: DirectoryPlan, task: number, inputs: TaskInputs): DirectoryPlan {
+  const special = new Map(plan.environment.special)
+  if (inputs.input !== undefined) special.set('GRIDNODE_INPUT', inputs.input)
+  return {
+    ...plan,
+    tranche: { ...plan.tranche, tasks: [[task, task]] },
+    manifest: initialFiles({ ...plan, manifest: inputs.manifest }, clock.now()),
+    environment: { ...plan.environment, special },
+    inputsOf: undefined,
+  }
 }
 
 /** Creates the directories in batches if the inputs are small. Returns the remaining tasks. */

@@ -42,6 +42,8 @@ export interface CollectOptions {
   readonly isChangedOnly?: boolean
   /** The path under which the task saw its directory, if its owner can receive links. */
   readonly seenAt?: string | undefined
+  /** Identifies the host's own links to sources and data sets, which are not results. */
+  readonly isStagedLink?: ((path: string, target: string) => boolean) | undefined
 }
 
 export interface Collected extends BuiltTree {
@@ -84,6 +86,7 @@ export async function collectTree(
         filter.note(path, 'directory')
       },
       link(path, content) {
+        if (options.isStagedLink?.(path, content)) return true
         const link = { path, target: portableTarget(path, content, roots) }
         if (!filter.takes(path, 'file') || exceedsBytes(link.target, limits.pathBytes)) return false
         return builder.link(link) || (seenAt !== undefined && linkDestination(link) !== undefined)

@@ -8,12 +8,14 @@
 import type { Hash } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import {
+  attributesFileOf,
   chunkLength,
   chunksOf,
   describeStageRefusal,
   sizeOf,
   unpackRoot,
   type Manifest,
+  type ManifestFile,
 } from '../../protocol/rules/jobs/manifest.ts'
 import { clock } from '../system/clock.ts'
 import { codeOf, messageOf } from '../system/failure.ts'
@@ -47,6 +49,14 @@ export interface FetchOptions {
   readonly onProgress?: (progress: TransferProgress) => void
   /** Maximum total size of the tree's files, as previously declared by its owner. */
   readonly bytesMax?: number
+}
+
+/** The destination of fetched chunks. `put` verifies a chunk against its hash. */
+export type ChunkSink = Pick<ChunkStore, 'has' | 'missing' | 'put' | 'requireSpace'>
+
+/** The peer from which chunks are fetched, and their destination. */
+export interface ChunkTransfer extends Pick<FetchOptions, 'source' | 'scope' | 'signal'> {
+  readonly store: ChunkSink
 }
 
 const requestBytes = 256 * 1024 * 1024
@@ -86,7 +96,18 @@ export async function fetchManifest(
  * SPOOL_FULL, TRANSFER_INTERRUPTED (another fetch resumes), or the signal's reason
  */
 export async function fetchTree(options: FetchOptions): Promise<Manifest> {
-  const { store, owner, onProgress } = options
+  return fetchSelected(options, (manifest) => manifest.files)
+}
+
+/**
+ * [DATA-4] Fetches the manifest of a tree with its attributes, but only the selected files.
+ * @throws the errors of `fetchTree`
+ */
+export async function fetchSelected(
+  options: FetchOptions,
+  select: (manifest: Manifest) => readonly ManifestFile[],
+): Promise<Manifest> {
+  const { store, owner } = options
   const { manifest, packing } = await fetchManifest(options)
   const { bytesMax = Infinity } = options
   if (sizeOf(manifest) > bytesMax) {
@@ -94,14 +115,28 @@ export async function fetchTree(options: FetchOptions): Promise<Manifest> {
     const sizes = `expected at most ${bytesMax} bytes, got ${sizeOf(manifest)}`
     throw new StagingError('TREE_TOO_LARGE', `tree ${options.treeHash} is too large: ${sizes}`)
   }
-  const chunks = chunksOf(manifest)
+  const attributes = attributesFileOf(manifest)
+  const files = [...select(manifest), ...(attributes ? [attributes] : [])]
+  const chunks = chunksOf({ files, directories: [] })
   await store.retain(owner, [...chunks.keys(), ...packing])
+  await fetchInto(options, chunks, options.onProgress)
+  return (await withAttributes(store, options.treeHash, { manifest, packing })).manifest
+}
+
+/**
+ * Fetches the chunks (hash → length) that the destination lacks.
+ * @throws the errors of `fetchTree`
+ */
+export async function fetchInto(
+  transfer: ChunkTransfer,
+  chunks: ReadonlyMap<Hash, number>,
+  onProgress: FetchOptions['onProgress'],
+): Promise<void> {
   let bytesTotal = 0
   for (const length of chunks.values()) bytesTotal += length
-  await fetchChunks(options, chunks, ({ bytesLeft, mismatches }) => {
+  await fetchChunks(transfer, chunks, ({ bytesLeft, mismatches }) => {
     onProgress?.({ bytesDone: bytesTotal - bytesLeft, bytesTotal, mismatches })
   })
-  return (await withAttributes(store, options.treeHash, { manifest, packing })).manifest
 }
 
 function piecesOf(treeHash: Hash, bytes: Uint8Array): Map<Hash, number> {
@@ -115,9 +150,9 @@ function piecesOf(treeHash: Hash, bytes: Uint8Array): Map<Hash, number> {
  * The chunks requested by all fetches into a store. Each resolves when it is stored or abandoned.
  */
 type Expected = Map<Hash, PromiseWithResolvers<void>>
-const expectedByStore = new WeakMap<ChunkStore, Expected>()
+const expectedByStore = new WeakMap<ChunkSink, Expected>()
 
-function expectedOf(store: ChunkStore): Expected {
+function expectedOf(store: ChunkSink): Expected {
   let expected = expectedByStore.get(store)
   if (!expected) expectedByStore.set(store, (expected = new Map()))
   return expected
@@ -125,7 +160,7 @@ function expectedOf(store: ChunkStore): Expected {
 
 /** The state of one fetch. `left` maps the pending chunks to their lengths, if known. */
 interface FetchState {
-  readonly options: Omit<FetchOptions, 'onProgress' | 'owner'>
+  readonly options: ChunkTransfer
   readonly left: Map<Hash, number | undefined>
   readonly tries: Map<Hash, number>
   readonly slots: { buffer: Buffer; busy: Promise<void> }[]
@@ -164,7 +199,7 @@ async function fetchChunks(
 }
 
 async function missingOf(
-  store: ChunkStore,
+  store: ChunkSink,
   chunks: ReadonlyMap<Hash, number | undefined>,
 ): Promise<Map<Hash, number | undefined>> {
   const known = new Map<Hash, number>()

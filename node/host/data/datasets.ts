@@ -1,0 +1,44 @@
+// [DATA-11] Resolves a path in a data set of this site.
+
+import { realpath } from 'node:fs/promises'
+import { join } from 'node:path'
+import type { DataConfig } from '../../config/data.ts'
+import { DataError } from '../../data/interface.ts'
+import { isWithin } from '../../staging/confined.ts'
+import { codeOf } from '../../system/failure.ts'
+
+export interface DatasetAccess {
+  readonly datasets: DataConfig['datasets']
+  /** The local site. */
+  readonly site: string
+  readonly home: string
+}
+
+/**
+ * Returns the real paths of the data set and of the requested part. An error does not reveal
+ * whether a path outside the data set exists, nor whether a restricted data set does.
+ *
+ * @throws DataError `gone`
+ */
+export async function resolveDataset(
+  { datasets, site, home }: DatasetAccess,
+  { name, subpath }: { readonly name: string; readonly subpath: string },
+): Promise<{ readonly root: string; readonly path: string }> {
+  const dataset = datasets.get(name)
+  const isServed = dataset?.homes.length === 0 || dataset?.homes.some((one) => one === home)
+  const root = dataset && isServed ? await resolved(dataset.path) : undefined
+  if (root === undefined) throw new DataError('gone', `${site} has no data set ${name}`)
+  const path = await resolved(join(root, subpath))
+  if (path !== undefined && isWithin(path, root)) return { root, path }
+  throw new DataError('gone', `the data set ${name} of ${site} does not contain ${subpath}`)
+}
+
+async function resolved(path: string): Promise<string | undefined> {
+  try {
+    return await realpath(path)
+  } catch (error) {
+    const isMissing = ['ENOENT', 'ENOTDIR', 'ELOOP', 'EACCES'].includes(codeOf(error))
+    if (isMissing) return undefined
+    throw error
+  }
+}
