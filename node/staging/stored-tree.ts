@@ -125,7 +125,8 @@ export async function packingOf(store: ChunkStore, treeHash: Hash): Promise<read
   }
 }
 
-async function joinChunks(
+/** Returns the content of a file of a tree. @throws CHUNK_MISSING */
+export async function joinChunks(
   store: ChunkStore,
   hashes: readonly Hash[],
   treeHash: Hash,

@@ -41,7 +41,14 @@ export interface TrancheInputs {
   /** The tree that the owner submitted. */
   readonly submitted: Manifest
   /** The tree that replaces it for this tranche, if any. */
-  readonly later?: { readonly kind: 'inherited' | 'checkpoint'; readonly manifest: Manifest }
+  readonly later?: LaterTree | undefined
+}
+
+export interface LaterTree {
+  readonly kind: 'inherited' | 'checkpoint'
+  readonly manifest: Manifest
+  /** [PLACE-4] The files that earlier jobs have uploaded. */
+  readonly inherited: readonly DataEntry[]
 }
 
 /** Smaller read-only files are copied, which is cheaper than a cache entry. */
@@ -83,7 +90,7 @@ export function selectInputs(
   // A checkpoint contains only the files of its own task.
   const isCheckpoint = later.kind === 'checkpoint'
   const laterTrees = splitTree(later.manifest, tasks, isCheckpoint ? () => common : ownersOf)
-  return ok(withLaterTrees(groups, laterTrees, isCheckpoint))
+  return ok(withLaterTrees(groups, laterTrees, later))
 }
 
 /** Returns a function that lists the tasks which get a path of the tree. */
@@ -151,23 +158,29 @@ function conflictOf(groups: Selection): string | undefined {
 /**
  * Replaces the submitted files. A source or data set takes precedence over an inherited file, but
  * not over a file in a checkpoint, with which the task has replaced its link. A read-only file
- * remains shared unless the later tree has another version of it.
+ * remains shared unless the later tree has another version of it. Inherited sources come last.
  */
 function withLaterTrees(
   groups: Selection,
   trees: ReadonlyMap<Task, Required<Manifest>>,
-  isCheckpoint: boolean,
+  { kind, inherited }: LaterTree,
 ): Selection {
   const all = [...trees.values()]
   const present = new PathSet(all.flatMap(pathsOf))
   const files = new Map(all.flatMap((tree) => tree.files.map((file) => [file.path, file] as const)))
   const isStillLinked = (input: LinkedInput): boolean => {
-    if (isCheckpoint) return !present.overlaps(input.path)
+    if (kind === 'checkpoint') return !present.overlaps(input.path)
     const file = files.get(input.path)
     return input.kind !== 'shared' || (file !== undefined && hasSameContent(file, input.file))
   }
   const linked = new Map([...groups].map(([task, one]) => [task, one.linked.filter(isStillLinked)]))
   const taken = new PathSet([...linked.values()].flat().map(({ path }) => path))
+  for (const entry of inherited) {
+    const { path } = entry
+    if (entry.kind !== 'source' || present.overlaps(path) || taken.overlaps(path)) continue
+    linked.get(entry.task)?.push(entry)
+    taken.add(path)
+  }
   const isFree = ({ path }: { readonly path: string }): boolean => !taken.overlaps(path)
   return new Map(
     [...trees].map(([task, tree]) => {

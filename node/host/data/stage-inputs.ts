@@ -1,0 +1,122 @@
+// Stages the inputs of a tranche [DATA-4]: verifies the data list, fetches what the tranche's tasks
+// need, and returns the tree of each task. A job without a list gets its entire input tree.
+
+import { rangesValues } from '../../../protocol/base/ranges.ts'
+import { dataListPath, type DataList } from '../../../protocol/rules/jobs/data/data-list.ts'
+import { inheritedListPath } from '../../../protocol/rules/jobs/data/uploads.ts'
+import type { Manifest } from '../../../protocol/rules/jobs/manifest.ts'
+import type { DirectoryPlan } from '../job-directories.ts'
+import { checkDataList } from './check-list.ts'
+import type { DataDirectory } from './data-directory.ts'
+import { invalidList, listFileOf, readDataList } from './input-trees.ts'
+import { linkInputs } from './link-inputs.ts'
+import { selectInputs, type InputGroup, type LaterTree, type Selection } from './select-inputs.ts'
+import { hostArchitecture, type Staging } from './staging.ts'
+
+export type StagedInputs = Pick<DirectoryPlan, 'manifest' | 'inputsOf'>
+
+const noInputs: Manifest = { files: [], directories: [] }
+
+/**
+ * Returns undefined if the tranche needs downloads and `staging.mayDownload` is false.
+ *
+ * @throws SourcesFailed, DataError `cache_full` and `unavailable`, and the errors of `fetchTree`
+ */
+export async function stageInputs(staging: Staging): Promise<StagedInputs | undefined> {
+  const { document, tranche, trees, signal, mayDownload } = staging
+  const { data } = document
+  if (!mayDownload && data && (data.source_bytes > 0 || data.image)) return undefined
+  const onProgress = staging.transfers.onTreeProgress
+  const given = trees.later ?? trees.submitted
+  const inheritedIn = (manifest: Manifest) =>
+    trees.later ? listFileOf(manifest, inheritedListPath) : []
+  // A tree without any list is fetched entirely, in this one pass.
+  const isPlain = (manifest: Manifest): boolean => !data && inheritedIn(manifest).length === 0
+  const manifest = await given?.fetch(
+    (found) =>
+      isPlain(found)
+        ? found.files
+        : [...inheritedIn(found), ...(trees.later ? [] : listFileOf(found, dataListPath))],
+    { signal, ...(!data && { onProgress }) },
+  )
+  if (isPlain(manifest ?? noInputs)) return { manifest: manifest ?? noInputs }
+  if (!given || !manifest) throw invalidList('the job has no input tree')
+  const [inheritedFile] = inheritedIn(manifest)
+  if (inheritedFile && !mayDownload) return undefined
+
+  const { submitted, dataList } = await submittedInputs(staging, manifest)
+  const inherited = inheritedFile && (await readDataList(staging.store, given, inheritedFile))
+  const later: LaterTree | undefined = trees.later && {
+    kind: tranche.restarts ? 'checkpoint' : 'inherited',
+    manifest,
+    inherited: inherited?.dataList.entries ?? [],
+  }
+  const tasks = [...rangesValues(tranche.tasks)]
+  const unnamed = dataList.each && tasks.find((task) => task >= dataList.each!.length)
+  if (unnamed !== undefined) throw invalidList(`task ${unnamed} has no input`)
+  const selection = selectInputs({ dataList, tasks, submitted, later })
+  if (!selection.ok) throw invalidList(selection.refusal.detail)
+
+  const groups = [...selection.value.values()]
+  const linked = groups.flatMap((group) => group.linked)
+  // Sources come first, so that nothing is transferred from the home for a tranche that fails.
+  const directory = await linkInputs(staging, { linked, image: dataList.image, submitted })
+  await given.fetch(() => groups.flatMap(({ copied }) => copied.files), { signal, onProgress })
+  return taskTrees(selection.value, directory, dataList.each)
+}
+
+/** Returns the tree that the owner submitted, and its verified list. */
+async function submittedInputs(
+  { document: { data }, trees, store, signal }: Staging,
+  given: Manifest,
+): Promise<{ readonly submitted: Manifest; readonly dataList: DataList }> {
+  if (!data) return { submitted: noInputs, dataList: { entries: [] } }
+  if (!trees.submitted) throw invalidList('the job has no input tree')
+  const submitted = trees.later
+    ? await trees.submitted.fetch((found) => listFileOf(found, dataListPath), { signal })
+    : given
+  const [file] = listFileOf(submitted, dataListPath)
+  if (!file) throw invalidList(`the inputs do not contain ${dataListPath}`)
+  const { hash, dataList } = await readDataList(store, trees.submitted, file)
+  const error =
+    hash === data.list
+      ? checkDataList(dataList, data, hostArchitecture)
+      : "its hash differs from the job's"
+  if (error !== undefined) throw invalidList(error)
+  return { submitted, dataList }
+}
+
+function taskTrees(
+  selection: Selection,
+  directory: DataDirectory,
+  each: DataList['each'],
+): StagedInputs {
+  const treeOf = ({ copied, linked }: InputGroup): Required<Manifest> => ({
+    ...copied,
+    links: [
+      ...(copied.links ?? []),
+      ...linked.map((input) => ({ path: input.path, target: directory.pathOf(input) })),
+    ],
+  })
+  const manifest = treeOf(selection.get(undefined)!)
+  const ownTrees = new Map(
+    [...selection].flatMap(([task, group]) => (task === undefined ? [] : [[task, treeOf(group)]])),
+  )
+  const isEmpty = ({ files, directories, links }: Required<Manifest>): boolean =>
+    files.length + directories.length + links.length === 0
+  if (!each && ownTrees.values().every(isEmpty)) return { manifest }
+  return {
+    manifest,
+    inputsOf(task) {
+      const own = ownTrees.get(task)!
+      return {
+        manifest: {
+          files: [...manifest.files, ...own.files],
+          directories: [...manifest.directories, ...own.directories],
+          links: [...manifest.links, ...own.links],
+        },
+        input: each?.[task],
+      }
+    },
+  }
+}
