@@ -16,6 +16,7 @@ import {
   removeTranche,
   stageTranche,
   submitTranche,
+  workOf,
   type HostParts,
 } from './host/host-work.ts'
 import { receiptMessages } from './ledger/create-receipts.ts'
@@ -41,6 +42,8 @@ export interface PerformParts {
   readonly staging: Lanes
   readonly scheduling: Lanes
   readonly clearing: Lanes
+  /** [DATA-5] Lanes for transfers to and from URLs, which must not delay other jobs. */
+  readonly remote: Lanes
   readonly log: LiveLog
   readonly snapshots: SnapshotFiles
   readonly ledger: Pick<Store, 'get' | 'range' | 'commit'>
@@ -55,7 +58,7 @@ export interface PerformParts {
 }
 
 export function perform(parts: PerformParts, effect: Effect): void {
-  const { host, home, staging, scheduling, clearing } = parts
+  const { host, home, staging, scheduling, clearing, remote } = parts
   switch (effect.kind) {
     case 'send':
       // The state machine resends lost messages; the network counts them.
@@ -162,8 +165,10 @@ export function perform(parts: PerformParts, effect: Effect): void {
     case 'stageTranche': {
       const { tranche } = effect
       const home = get(host.loop.tables, 'hostTranches', tranche)?.home
-      const work = (signal: AbortSignal): Promise<void> => stageTranche(host, tranche, signal)
-      return staging.run(`stage ${tranche}`, work, home)
+      const name = `stage ${tranche}`
+      const defer = (): void =>
+        remote.run(name, (signal) => stageTranche(host, tranche, signal), home)
+      return staging.run(name, (signal) => stageTranche(host, tranche, signal, defer), home)
     }
     case 'submitTranche': {
       const { tranche } = effect
@@ -188,17 +193,23 @@ export function perform(parts: PerformParts, effect: Effect): void {
     }
     case 'collectTask': {
       const { tranche, task } = effect
-      return staging.run(`collect ${tranche}/${task}`, (signal) =>
-        collectTask(host, tranche, task, signal),
-      )
+      const name = `collect ${tranche}/${task}`
+      const collect = (signal: AbortSignal): Promise<void> =>
+        collectTask(host, tranche, task, signal)
+      const work = workOf(host, tranche)
+      if (!work?.document.data?.out_to) return staging.run(name, collect)
+      // Uploads count as another peer, so that they and the home's downloads do not block each other.
+      return remote.run(name, collect, `uploads ${work.tranche.home}`)
     }
     case 'removeTranche': {
       const { tranche } = effect
       return clearing.run(`remove ${tranche}`, async () => {
         // Staging or collection still in progress would leave its files behind permanently.
-        await staging.end(`stage ${tranche}`)
         const tasks = get(host.loop.tables, 'hostTranches', tranche)?.tasks ?? []
-        for (const task of rangesValues(tasks)) await staging.end(`collect ${tranche}/${task}`)
+        for (const lanes of [staging, remote]) {
+          await lanes.end(`stage ${tranche}`)
+          for (const task of rangesValues(tasks)) await lanes.end(`collect ${tranche}/${task}`)
+        }
         await removeTranche(host, tranche)
       })
     }

@@ -8,7 +8,6 @@ import { parseRanges, rangesValues, type Ranges } from '../../protocol/base/rang
 import type { HostContract, HostTranche } from '../../protocol/machine/model/host-records.ts'
 import { requiredGpuModel } from '../../protocol/rules/jobs/gpu-model.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
-import type { Manifest } from '../../protocol/rules/jobs/manifest.ts'
 import type { Owner } from '../../protocol/rules/jobs/users/account-map.ts'
 import type { Loop } from '../loop/loop.ts'
 import { get } from '../loop/tables.ts'
@@ -16,20 +15,24 @@ import type { Network } from '../net/interface.ts'
 import type { Driver, LocalAccount, Resources } from '../scheduler/driver.ts'
 import { usesSudo } from '../scheduler/processes/switch-account.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
-import { StagingError } from '../staging/staging-error.ts'
-import { loadTree } from '../staging/stored-tree.ts'
-import { fetchTree } from '../staging/transfer.ts'
 import type { Workspace } from '../staging/workspace.ts'
 import { clock } from '../system/clock.ts'
-import { messageOf, Problem } from '../system/failure.ts'
+import { Failure, messageOf } from '../system/failure.ts'
 import type { Logger } from '../system/logger.ts'
 import { requireAccess } from './account-check.ts'
+import { DataDirectory } from './data/data-directory.ts'
+import type { HostData } from './data/host-data.ts'
+import { inputTreesOf, stageOwner } from './data/input-trees.ts'
+import { stageInputs, type StagedInputs } from './data/stage-inputs.ts'
+import { SourcesFailed, type Staging } from './data/staging.ts'
+import { openTransferTotals } from './data/transfer-totals.ts'
 import { processesOf } from './foreign-scripts/processes.ts'
 import { hasPreface } from './foreign-scripts/variables.ts'
 import { hostLogin } from './host-logins.ts'
 import { createTaskDirectories, startName } from './job-directories.ts'
 import { localAccount } from './local-account.ts'
 import { scriptArguments } from './script-setup.ts'
+import { openStagingProgress } from './staging-progress.ts'
 import { taskEnvironmentOf, type TaskEnvironment } from './task-environment.ts'
 
 export interface HostParts {
@@ -39,6 +42,7 @@ export interface HostParts {
   readonly network: Network
   readonly store: ChunkStore
   readonly workspace: Workspace
+  readonly data: HostData
   readonly logger: Logger
   /** Maximum size of the outputs of one task. */
   readonly outputBytesMax: number
@@ -60,7 +64,6 @@ const permanent = new Set([
   'CHUNK_REFUSED',
   'PATH_REFUSED',
 ])
-const noInputs: Manifest = { files: [], directories: [] }
 
 export interface Work {
   readonly tranche: HostTranche
@@ -79,38 +82,40 @@ export function workOf(parts: HostParts, id: TrancheId): Work | undefined {
     : undefined
 }
 
+/**
+ * Stages a tranche and reports the outcome.
+ *
+ * @param defer if set, is called instead for a tranche that needs downloads
+ */
 export async function stageTranche(
   parts: HostParts,
   id: TrancheId,
   signal: AbortSignal,
+  defer?: () => void,
 ): Promise<void> {
   const work = workOf(parts, id)
   if (!work) return
   try {
     const account = await accountOf(work, signal)
-    const manifest = await fetchInputs(parts, work, signal)
+    const inputs = await fetchInputs(parts, work, { account, mayDownload: !defer, signal })
+    if (!inputs) return defer?.()
     const environment = await environmentFor(parts, work, account)
     const isBatchHost = parts.driver.kind !== 'embedded'
-    await createTaskDirectories(
-      parts,
-      {
-        ...work,
-        site: parts.site,
-        manifest,
-        account,
-        environment,
-        isBatchHost,
-      },
-      signal,
-    )
+    const plan = { ...work, ...inputs, site: parts.site, account, environment, isBatchHost }
+    await createTaskDirectories(parts, plan, signal)
     if (account && isBatchHost && !usesSudo()) {
       await requireAccess(account, parts.workspace.directory(id, work.tranche.tasks[0]![0]), signal)
     }
     parts.loop.push({ kind: 'trancheStaged', tranche: id })
   } catch (error) {
     if (signal.aborted) return
-    const code = error instanceof StagingError || error instanceof Problem ? error.code : ''
     const detail = messageOf(error)
+    if (error instanceof SourcesFailed) {
+      const { failures } = error
+      parts.logger.info('a source failed', { tranche: id, count: failures.length, error: detail })
+      return parts.loop.push({ kind: 'trancheSourcesFailed', tranche: id, failures })
+    }
+    const code = error instanceof Failure ? error.code : ''
     parts.logger.warn('staging failed', { tranche: id, code, error: detail })
     const isPermanent = permanent.has(code)
     parts.loop.push({ kind: 'trancheStagingFailed', tranche: id, permanent: isPermanent, detail })
@@ -121,25 +126,27 @@ export function inputTreeOf({ tranche, document }: Work): Hash | undefined {
   return tranche.inputs?.tree ?? parseHash(document.inputs)
 }
 
-async function fetchInputs(parts: HostParts, work: Work, signal: AbortSignal): Promise<Manifest> {
-  const { tranche, document } = work
-  const { inputs } = tranche
-  const treeHash = inputTreeOf(work)
-  if (!treeHash) return noInputs
-  // The inputs of a local job have been in the store since its submission.
-  if (tranche.home === parts.site) return (await loadTree(parts.store, treeHash)).manifest
-  return fetchTree({
-    source: {
-      fetch: (header, stop, bytes) => parts.network.fetch(tranche.home, header, stop, bytes),
-    },
-    scope: inputs ? `in/${tranche.contract}/${tranche.id}` : `in/${tranche.contract}`,
-    treeHash,
-    store: parts.store,
-    owner: `stage-${tranche.id}`,
-    // The input size on which the bid was based.
-    bytesMax: inputs?.bytes ?? document.inputs_bytes,
-    signal,
-  })
+async function fetchInputs(
+  parts: HostParts,
+  work: Work,
+  options: Pick<Staging, 'account' | 'mayDownload' | 'signal'>,
+): Promise<StagedInputs | undefined> {
+  const { site, store, data } = parts
+  const progress = openStagingProgress(parts.loop, work.tranche.id)
+  const [trees, transfers] = [inputTreesOf(parts, work), openTransferTotals(progress)]
+  try {
+    return await stageInputs({ ...work, ...options, site, store, data, trees, transfers })
+  } finally {
+    progress.close()
+  }
+}
+
+/** Returns the data directory of a tranche, or undefined if its job cannot have one. */
+export function dataDirectoryOf(
+  { data }: HostParts,
+  { tranche, document }: Work,
+): DataDirectory | undefined {
+  return document.data || tranche.inputs ? new DataDirectory(data.jobsDirectory, tranche) : undefined
 }
 
 /** Returns the job account, or undefined if the job runs under the daemon's account. */
@@ -197,6 +204,7 @@ export async function submitTranche(
         },
         ...(contract.queue !== undefined && { queue: contract.queue }),
         ...(document.seen_at !== undefined && { seenAt: document.seen_at }),
+        ...(await dataDirectoryOf(parts, work)?.readMounts()),
         owner: { user: document.user, home: tranche.home },
         ...(tranche.home !== parts.site && { guest: true }),
         ...(account && { account }),
@@ -331,7 +339,8 @@ export async function removeTranche(parts: HostParts, id: TrancheId): Promise<vo
       await parts.driver.forget(id)
       await parts.workspace.removeTasks(id, [...rangesValues(tranche.tasks)])
       await parts.store.release(outOwner(id))
-      await parts.store.release(`stage-${id}`)
+      await parts.store.release(stageOwner(id))
+      await parts.data.release(id)
       return parts.loop.push({ kind: 'trancheRemoved', tranche: id })
     } catch (error) {
       if (tries < removalTries) await clock.sleep(1_000)

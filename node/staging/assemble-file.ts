@@ -40,7 +40,7 @@ export async function assembleFile(options: AssembleOptions): Promise<void> {
       await writeAll(handle, bytes, index * limits.chunkBytes).catch((error: unknown) => {
         throw writeError(error, path, file.sizeBytes)
       })
-      options.onBytes((bytesDone += bytes.length))
+      bytesDone += bytes.length
     }
     pending.delete(hash)
   }
@@ -51,12 +51,14 @@ export async function assembleFile(options: AssembleOptions): Promise<void> {
       if (length === lengthOf(indexes)) await write(hash, buffer.subarray(0, length))
     })
   }
+  options.onBytes(bytesDone)
   if (pending.size === 0) return
   if (!peer) {
     throw new StagingError('CHUNK_MISSING', `a chunk of ${quoted(file.path)} is not in the spool`)
   }
   const chunks = new Map([...pending].map(([hash, indexes]) => [hash, lengthOf(indexes)]))
-  await fetchInto({ ...peer, signal, store: sinkOf(pending, write) }, chunks, undefined)
+  const transfer = { ...peer, signal, store: sinkOf(pending, write) }
+  await fetchInto(transfer, chunks, () => options.onBytes(bytesDone))
 }
 
 async function pendingChunks(

@@ -30,6 +30,7 @@ import { clock } from '../system/clock.ts'
 import { codeOf } from '../system/failure.ts'
 import { openChunkOwners } from './chunk-owners.ts'
 import { readAll, writeAll } from './confined.ts'
+import { readKeptSince, writeKeptSince } from './kept-since.ts'
 import { inParallel, openBufferPool, type BufferPool } from './parallel.ts'
 import type {
   ReadChunk,
@@ -87,6 +88,8 @@ export interface ChunkStore {
   /** Removes chunks that no owner retains and that were not used within the grace period. */
   gc(): Promise<{ readonly chunks: number; readonly bytes: number }>
   usage(): ChunkStoreUsage
+  /** Every chunk that was used after this time is still stored. */
+  keptSinceEpochMs(): number
   /** Delegates chunk lookups and the I/O of small chunks to `worker`, while it is available. */
   useSmallChunkWorker(worker: SmallChunkWorker): void
   /** Chunk-sized buffers, shared by all staging that uses this store. */
@@ -135,6 +138,7 @@ class DirectoryChunkStore implements ChunkStore {
   #bytes = 0
   #count = 0
   #corrupt = 0
+  #keptSinceEpochMs = 0
   #partialNumber = 0
   readonly #writing = new Map<Hash, Promise<void>>()
   /** Chunks whose timestamp was refreshed recently and needs no update, oldest first. */
@@ -165,6 +169,7 @@ class DirectoryChunkStore implements ChunkStore {
     for (const name of ['chunks', 'partial', 'owners']) {
       await mkdir(join(this.#options.directory, name), { recursive: true, mode: 0o700 })
     }
+    this.#keptSinceEpochMs = await readKeptSince(this.#options.directory)
     await this.#eachChunk(async (_, path) => {
       this.#bytes += (await stat(path)).size
       this.#count++
@@ -259,6 +264,10 @@ class DirectoryChunkStore implements ChunkStore {
   usage(): ChunkStoreUsage {
     const bytesMax = this.#options.bytesMax
     return { bytes: this.#bytes, bytesMax, chunks: this.#count, corrupt: this.#corrupt }
+  }
+
+  keptSinceEpochMs(): number {
+    return this.#keptSinceEpochMs
   }
 
   useSmallChunkWorker(worker: SmallChunkWorker): void {
@@ -447,6 +456,9 @@ class DirectoryChunkStore implements ChunkStore {
       removed.bytes += size
       removed.chunks++
     })
+    if (removed.chunks === 0) return removed
+    this.#keptSinceEpochMs = Math.max(0, Math.floor(untouchedSinceMs + this.#stampMs))
+    await writeKeptSince(this.#options.directory, this.#keptSinceEpochMs)
     return removed
   }
 

@@ -11,7 +11,7 @@ import type { DataDirectory } from './data-directory.ts'
 import { invalidList, listFileOf, readDataList } from './input-trees.ts'
 import { linkInputs } from './link-inputs.ts'
 import { selectInputs, type InputGroup, type LaterTree, type Selection } from './select-inputs.ts'
-import { hostArchitecture, type Staging } from './staging.ts'
+import type { Staging } from './staging.ts'
 
 export type StagedInputs = Pick<DirectoryPlan, 'manifest' | 'inputsOf'>
 
@@ -67,9 +67,10 @@ export async function stageInputs(staging: Staging): Promise<StagedInputs | unde
 
 /** Returns the tree that the owner submitted, and its verified list. */
 async function submittedInputs(
-  { document: { data }, trees, store, signal }: Staging,
+  { document, data: host, trees, store, signal }: Staging,
   given: Manifest,
 ): Promise<{ readonly submitted: Manifest; readonly dataList: DataList }> {
+  const { data } = document
   if (!data) return { submitted: noInputs, dataList: { entries: [] } }
   if (!trees.submitted) throw invalidList('the job has no input tree')
   const submitted = trees.later
@@ -80,7 +81,7 @@ async function submittedInputs(
   const { hash, dataList } = await readDataList(store, trees.submitted, file)
   const error =
     hash === data.list
-      ? checkDataList(dataList, data, hostArchitecture)
+      ? checkDataList(dataList, data, host.architecture())
       : "its hash differs from the job's"
   if (error !== undefined) throw invalidList(error)
   return { submitted, dataList }

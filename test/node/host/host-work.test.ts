@@ -44,6 +44,7 @@ t('a task placed again outlives what is cleared up of its first try', async (ctx
     driver: { forget: () => Promise.resolve() },
     store,
     workspace,
+    data: { release: () => Promise.resolve() },
     logger: { warn: (text: string) => happened.push(text) } as unknown as Logger,
   } as unknown as HostParts
   const signal = new AbortController().signal
@@ -90,6 +91,7 @@ t('a tranche that is over while its inputs are on their way leaves nothing behin
     },
     store: here.store,
     workspace: here.workspace,
+    data: { release: () => Promise.resolve() },
     logger,
   } as unknown as HostParts
   const [lanes, clearing] = [openLanes(2, logger), openLanes(2, logger)]
@@ -107,7 +109,7 @@ t('a tranche that is over while its inputs are on their way leaves nothing behin
         peer,
       ),
   }
-  const parts = { host, staging, clearing } as unknown as PerformParts
+  const parts = { host, staging, clearing, remote: openLanes(2, logger) } as unknown as PerformParts
   perform(parts, { kind: 'stageTranche', tranche: id })
   await eventually(() => isAsked)
   perform(parts, { kind: 'removeTranche', tranche: id, contract })

@@ -1,0 +1,127 @@
+// Opens the services with which a host provides the data of jobs: the cache, the guarded HTTP client
+// and the image runtime.
+
+import { realpath } from 'node:fs/promises'
+import { join, resolve } from 'node:path'
+import type { TrancheId } from '../../../protocol/base/ids.ts'
+import type { Tables } from '../../../protocol/base/tables.ts'
+import type { DataCapacity } from '../../../protocol/rules/market/site-data.ts'
+import type { CurrentConfig } from '../../config/current-config.ts'
+import type { DataConfig } from '../../config/data.ts'
+import { openDataCache } from '../../data/cache.ts'
+import { openHttpClient } from '../../data/client.ts'
+import { probeImages, type ImageSupport } from '../../data/image-support.ts'
+import type { DataCache, HttpClient } from '../../data/interface.ts'
+import { get } from '../../loop/tables.ts'
+import type { Driver } from '../../scheduler/driver.ts'
+import type { ChunkStore } from '../../staging/chunk-store.ts'
+import type { Counters } from '../../system/counters.ts'
+import { messageOf } from '../../system/failure.ts'
+import type { Logger } from '../../system/logger.ts'
+import { dataCapacityOf } from '../data-capacity.ts'
+import type { TicketClient } from '../ticket-client.ts'
+import { removeDataDirectory, tranchesWithData } from './data-directory.ts'
+
+export interface HostData {
+  /** The real path of `staging.jobs`. */
+  readonly jobsDirectory: string
+  readonly cache: DataCache
+  readonly client: HttpClient
+  readonly tickets: TicketClient
+  readonly counters: Counters
+  /** Returns the current section `[data]`. */
+  config(): DataConfig
+  /** Returns the architecture of the compute nodes, as the offer states it. */
+  architecture(): string
+  imageSupport(): Promise<ImageSupport>
+  capacity(): Promise<DataCapacity>
+  /** Removes the data directory of a tranche and releases its cache entries. Idempotent. */
+  release(tranche: TrancheId): Promise<void>
+  close(): Promise<void>
+}
+
+export interface HostDataParts extends Pick<HostData, 'tickets' | 'counters'> {
+  /** The daemon's data directory. */
+  readonly directory: string
+  readonly current: CurrentConfig
+  readonly tables: Tables
+  readonly chunks: ChunkStore
+  readonly driver: Driver
+  readonly logger: Logger
+}
+
+export async function openHostData(parts: HostDataParts): Promise<HostData> {
+  const { current, tables, chunks, driver, tickets, counters, logger } = parts
+  const config = (): DataConfig => current.config.data
+  const jobsDirectory = await realpath(
+    resolve(parts.directory, current.config.staging.jobsDirectory),
+  )
+  const cache = await openDataCache({
+    directory: join(jobsDirectory, 'cache'),
+    bytesMax: () => config().cacheBytesMax,
+    counters,
+    logger,
+  })
+  const client = openHttpClient({ policy: config })
+  const warn = (error: unknown): void =>
+    logger.warn('cannot clean up the data cache', { error: messageOf(error) })
+  let probed: Promise<ImageSupport> | undefined
+  const imageSupport = (): Promise<ImageSupport> =>
+    (probed ??= probeImages({
+      images: config().images,
+      isEmbedded: driver.kind === 'embedded',
+      hasBubblewrap: driver.abilities.seenAt,
+    }))
+  current.reloaded.add(() => {
+    probed = undefined
+    cache.trim().catch(warn)
+  })
+  const release = async (tranche: TrancheId): Promise<void> => {
+    await removeDataDirectory(jobsDirectory, tranche)
+    await cache.release(tranche)
+  }
+  // A database that was restored from a backup may lack the records of some tranches.
+  const known = [...(await tranchesWithData(jobsDirectory)), ...(cache.owners() as TrancheId[])]
+  for (const tranche of new Set(known)) {
+    if (!get(tables, 'hostTranches', tranche)) await release(tranche).catch(warn)
+  }
+  return {
+    jobsDirectory,
+    cache,
+    client,
+    tickets,
+    counters,
+    config,
+    architecture: () => architectureOf(current),
+    imageSupport,
+    async capacity() {
+      const keptSinceEpochMs = Math.max(cache.keptSinceEpochMs(), chunks.keptSinceEpochMs())
+      return dataCapacityOf({
+        config: config(),
+        cache: { bytesMax: cache.usage().bytesMax, keptSinceEpochMs },
+        images: offeredImages(await imageSupport(), config()),
+      })
+    },
+    release,
+    async close() {
+      await cache.close()
+      client.close()
+    },
+  }
+}
+
+function architectureOf({ self }: CurrentConfig): string {
+  return self.attributes.find(({ name }) => name === 'arch')?.value ?? ''
+}
+
+/** A missing runtime is a problem only if the config names one. */
+function offeredImages(
+  support: ImageSupport,
+  { images }: DataConfig,
+): { readonly support: DataCapacity['images']; readonly problem?: string } {
+  if (support.runtime !== undefined) {
+    return { support: support.runtime === 'apptainer' ? 'gpu' : 'cpu' }
+  }
+  const isRequired = images !== 'auto' && images !== 'none'
+  return { support: 'none', ...(isRequired && { problem: support.reason }) }
+}
