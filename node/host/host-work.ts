@@ -261,7 +261,7 @@ function variablesOf(
   return {
     ...Object.fromEntries(environment.variables),
     // The task's wrappers use this path to find the scheduler's commands and bubblewrap.
-    ...(hasPreface(document) && { GRIDNODE_HOST_PATH: environment.hostPath }),
+    ...((hasPreface(document) || document.data?.image) && { GRIDNODE_HOST_PATH: environment.hostPath }),
     GRIDNODE_JOB_ID: job,
     GRIDNODE_JOB_NAME: document.name,
     GRIDNODE_USER: document.user,

@@ -11,28 +11,29 @@ import { DataError, type CacheRequest, type TicketSource } from '../../data/inte
 import { assembleFile } from '../../staging/assemble-file.ts'
 import { codeOf, messageOf } from '../../system/failure.ts'
 import type { Staging } from './staging.ts'
+import type { Transfer } from './transfer-totals.ts'
 
-export interface CachedFile {
-  readonly path: string
+export interface PendingFile {
   /** The name of the cache entry [DATA-10]. */
   readonly name: string
+  readonly sizeBytes: number
+  /** Adds the file to the expected bytes of the progress report. Idempotent. */
+  announce(): void
+  /** Returns the path of the cache entry. Repeated calls share one attempt. */
+  fetch(): Promise<string>
 }
 
-/** Fetches a file that was announced earlier. Repeated calls share one attempt. */
-export type PendingFile = () => Promise<CachedFile>
-
 export interface CachedFiles {
-  /** The pending file throws DataError. */
+  /** Its `fetch` throws DataError. */
   source(source: Source, ticket: () => TicketSource): PendingFile
-  /** The pending file throws DataError `cache_full` and `unavailable`, and StagingError. */
+  /** Its `fetch` throws DataError `cache_full` and `unavailable`, and StagingError. */
   local(file: ManifestFile): PendingFile
 }
 
-/** Files are announced before any is fetched, so that the progress has its total from the start. */
 export function openCachedFiles(staging: Staging): CachedFiles {
   const { data, document, tranche, store, trees, transfers, signal } = staging
   const known = new Map<string, PendingFile>()
-  const announce = (
+  const pendingOf = (
     from: 'home' | 'urls',
     request: Pick<CacheRequest, 'name' | 'sizeBytes' | 'fill' | 'fillKey'>,
   ): PendingFile => {
@@ -40,21 +41,23 @@ export function openCachedFiles(staging: Staging): CachedFiles {
     const key = `${name} ${fillKey}`
     const earlier = known.get(key)
     if (earlier) return earlier
-    const { onBytes, finish } = transfers.expect(from, sizeBytes)
-    const acquire = async (): Promise<CachedFile> => {
+    let transfer: Transfer | undefined
+    let acquired: Promise<string> | undefined
+    const announce = (): Transfer => (transfer ??= transfers.expect(from, sizeBytes))
+    const acquire = async (): Promise<string> => {
+      const { onBytes, finish } = announce()
       const entry = await data.cache.acquire({ ...request, owner: tranche.id, onBytes, signal })
       finish(entry.isHit)
-      return { path: entry.path, name }
+      return entry.path
     }
-    let acquired: Promise<CachedFile> | undefined
-    const pending: PendingFile = () => (acquired ??= acquire())
+    const pending = { name, sizeBytes, announce, fetch: () => (acquired ??= acquire()) }
     known.set(key, pending)
     return pending
   }
   const { client, counters } = data
   return {
     source: (source, ticket) =>
-      announce('urls', {
+      pendingOf('urls', {
         name: sourceCacheName(source, { ownerKey: document.key, from: data.config().from }),
         sizeBytes: source.size_bytes,
         fillKey: source.url,
@@ -64,17 +67,18 @@ export function openCachedFiles(staging: Staging): CachedFiles {
     local(file) {
       const { executable, sizeBytes, chunks } = file
       const peer = trees.submitted?.peer
-      const pending = announce('home', {
+      const pending = pendingOf('home', {
         name: localCacheName(sha256Hex(JSON.stringify([executable, sizeBytes, chunks])), document.key),
         sizeBytes,
         fill: (path, stop, onBytes) =>
           assembleFile({ file, path, store, peer, signal: stop, onBytes }).catch(asResumable),
       })
-      return async () => {
-        const cached = await pending()
-        if (executable === 1) await chmod(cached.path, 0o555)
-        return cached
+      const fetch = async (): Promise<string> => {
+        const path = await pending.fetch()
+        if (executable === 1) await chmod(path, 0o555)
+        return path
       }
+      return { ...pending, fetch }
     },
   }
 }

@@ -5,19 +5,17 @@
 // failures together and the remaining tasks find their files in the cache.
 
 import { setMaxListeners } from 'node:events'
-import { localImagePath, type Image } from '../../../protocol/rules/jobs/data/data-list.ts'
+import type { Image } from '../../../protocol/rules/jobs/data/data-list.ts'
 import type { Manifest } from '../../../protocol/rules/jobs/manifest.ts'
 import { sourceErrorText } from '../../data/download.ts'
-import { prepareImage, type ImageInput } from '../../data/image.ts'
 import { DataError } from '../../data/interface.ts'
 import type { TaskImage } from '../../scheduler/driver.ts'
 import { inParallel } from '../../staging/parallel.ts'
-import { hasPreface } from '../foreign-scripts/variables.ts'
 import { openCachedFiles, type CachedFiles } from './cached-files.ts'
 import { DataDirectory } from './data-directory.ts'
 import { resolveDataset } from './datasets.ts'
-import { invalidList } from './input-trees.ts'
 import type { LinkedInput } from './select-inputs.ts'
+import { imageLabel, stageImage } from './stage-image.ts'
 import { SourcesFailed, type SourceFailure, type Staging } from './staging.ts'
 
 export interface LinkRequest {
@@ -39,7 +37,7 @@ interface Step {
   /** The name of the input in messages. */
   readonly label: string
   readonly task?: number | undefined
-  /** A file that comes from the home is never a failed source. */
+  /** Whether a DataError concerns this host or the home, rather than a source. */
   readonly isLocal: boolean
   run(): Promise<unknown>
 }
@@ -48,7 +46,6 @@ interface Step {
 const concurrency = 6
 /** A server that is down would otherwise cost the retries of every file. */
 const unavailableMax = concurrency
-const imageLabel = 'the image'
 
 /** @throws SourcesFailed, DataError `cache_full` and `unavailable`, StagingError */
 export async function linkInputs(given: Staging, request: LinkRequest): Promise<DataDirectory> {
@@ -65,9 +62,13 @@ export async function linkInputs(given: Staging, request: LinkRequest): Promise<
       .filter(({ kind }) => (kind === 'dataset') === isDataset)
       .map((input) => linkStep(linking, input)),
   )
-  const plan = request.image && planImage(linking, request.image, request.submitted)
-  await runSteps(linking, [...datasets!, ...(plan?.steps ?? []), ...files!], failed)
-  const image = plan && (await unpackImage(linking, await plan.input()))
+  let image: TaskImage | undefined
+  const imageSteps = (request.image ? [request.image] : []).map((one): Step => ({
+    label: imageLabel,
+    isLocal: true,
+    run: async () => (image = await stageImage(linking, one, request.submitted)),
+  }))
+  await runSteps(linking, [...datasets!, ...imageSteps, ...files!], failed)
   await directory.writeMounts({ readOnly: [...readOnly], ...(image && { image }) })
   return directory
 }
@@ -111,7 +112,8 @@ function linkStep(linking: Linking, input: LinkedInput): Step {
     input.kind === 'shared'
       ? files.local(input.file)
       : files.source(input, () => data.tickets.forSource(tranche, input))
-  return { ...step, run: async () => directory.addFile(input, (await pending()).path) }
+  pending.announce()
+  return { ...step, run: async () => directory.addFile(input, await pending.fetch()) }
 }
 
 async function datasetPath(
@@ -122,62 +124,4 @@ async function datasetPath(
   const { root, path } = await resolveDataset(access, part)
   readOnly.add(root)
   return path
-}
-
-/** Returns the steps that fetch an image, and a function that lists its files afterward. */
-function planImage(
-  linking: Linking,
-  image: Image,
-  submitted: Manifest,
-): { readonly steps: readonly Step[]; input(): Promise<ImageInput> } {
-  const { files, data, tranche } = linking
-  const stepOf = (run: Step['run']): Step => ({
-    label: imageLabel,
-    isLocal: image.kind === 'file',
-    run,
-  })
-  if (image.kind === 'dataset') {
-    const path = (): Promise<string> => datasetPath(linking, image)
-    return { steps: [stepOf(path)], input: async () => ({ kind: 'dataset', path: await path() }) }
-  }
-  if (image.kind === 'file') {
-    const found = submitted.files.find(({ path }) => path === localImagePath)
-    if (!found) throw invalidList(`the inputs do not contain ${localImagePath}`)
-    const file = files.local(found)
-    const { offset } = image
-    return { steps: [stepOf(file)], input: async () => ({ kind: 'file', file: await file(), offset }) }
-  }
-  const platform = image.platforms.find(({ arch }) => arch === data.architecture())
-  if (!platform) throw invalidList(`the image has no variant for ${data.architecture()}`)
-  const blobs = [platform.config, ...platform.layers].map((blob) => ({
-    mediaType: blob.media_type,
-    fetch: files.source(blob, () => data.tickets.forBlob(tranche, blob)),
-  }))
-  return {
-    steps: blobs.map(({ fetch }) => stepOf(fetch)),
-    async input() {
-      const [config, ...layers] = await Promise.all(
-        blobs.map(async ({ mediaType, fetch }) => ({ ...(await fetch()), mediaType })),
-      )
-      return { kind: 'registry', config: config!, layers }
-    },
-  }
-}
-
-async function unpackImage(linking: Linking, input: ImageInput): Promise<TaskImage> {
-  const { data, document, tranche, transfers, signal } = linking
-  const support = await data.imageSupport()
-  if (support.runtime === undefined) throw new DataError('unavailable', support.reason)
-  const { script, seen_at: seenAt } = document
-  const job = { script, hasPreface: hasPreface(document), ...(seenAt !== undefined && { seenAt }) }
-  const { runtime } = support
-  transfers.setUnpacking(true)
-  try {
-    return await prepareImage({ cache: data.cache, owner: tranche.id, runtime, signal, job, input })
-  } catch (error) {
-    const isBad = error instanceof DataError && error.code === 'bad_image'
-    throw isBad ? new SourcesFailed([{ detail: error.message }]) : error
-  } finally {
-    transfers.setUnpacking(false)
-  }
 }
