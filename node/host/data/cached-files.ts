@@ -25,7 +25,7 @@ export interface PendingFile {
 
 export interface CachedFiles {
   /** Its `fetch` throws DataError. */
-  source(source: Source, ticket: () => TicketSource): PendingFile
+  source(source: Source, ticket: TicketSource): PendingFile
   /** Its `fetch` throws DataError `cache_full` and `unavailable`, and StagingError. */
   local(file: ManifestFile): PendingFile
 }
@@ -62,7 +62,7 @@ export function openCachedFiles(staging: Staging): CachedFiles {
         sizeBytes: source.size_bytes,
         fillKey: source.url,
         fill: (path, stop, onBytes) =>
-          download({ client, counters, source, path, ticket: ticket(), signal: stop, onBytes }),
+          download({ client, counters, source, path, ticket, signal: stop, onBytes }),
       }),
     local(file) {
       const { executable, sizeBytes, chunks } = file

@@ -1,5 +1,4 @@
-// Opens the services with which a host provides the data of jobs: the cache, the guarded HTTP client
-// and the image runtime.
+// Opens the cache of a host, and combines it with the other services that provide the data of jobs.
 
 import { realpath } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
@@ -9,8 +8,7 @@ import type { DataCapacity } from '../../../protocol/rules/market/site-data.ts'
 import type { CurrentConfig } from '../../config/current-config.ts'
 import type { DataConfig } from '../../config/data.ts'
 import { openDataCache } from '../../data/cache.ts'
-import { openHttpClient } from '../../data/client.ts'
-import { probeImages, type ImageSupport } from '../../data/image-support.ts'
+import type { ImageSupport } from '../../data/image-support.ts'
 import type { DataCache, HttpClient } from '../../data/interface.ts'
 import { get } from '../../loop/tables.ts'
 import type { Driver } from '../../scheduler/driver.ts'
@@ -18,7 +16,7 @@ import type { ChunkStore } from '../../staging/chunk-store.ts'
 import type { Counters } from '../../system/counters.ts'
 import { messageOf } from '../../system/failure.ts'
 import type { Logger } from '../../system/logger.ts'
-import { dataCapacityOf } from '../data-capacity.ts'
+import { openDataObserver } from '../data-capacity.ts'
 import type { TicketClient } from '../ticket-client.ts'
 import { removeDataDirectory, tranchesWithData } from './data-directory.ts'
 
@@ -40,7 +38,7 @@ export interface HostData {
   close(): Promise<void>
 }
 
-export interface HostDataParts extends Pick<HostData, 'tickets' | 'counters'> {
+export interface HostDataParts extends Pick<HostData, 'client' | 'tickets' | 'counters'> {
   /** The daemon's data directory. */
   readonly directory: string
   readonly current: CurrentConfig
@@ -51,7 +49,7 @@ export interface HostDataParts extends Pick<HostData, 'tickets' | 'counters'> {
 }
 
 export async function openHostData(parts: HostDataParts): Promise<HostData> {
-  const { current, tables, chunks, driver, tickets, counters, logger } = parts
+  const { current, tables, chunks, driver, client, tickets, counters, logger } = parts
   const config = (): DataConfig => current.config.data
   const jobsDirectory = await realpath(
     resolve(parts.directory, current.config.staging.jobsDirectory),
@@ -62,20 +60,10 @@ export async function openHostData(parts: HostDataParts): Promise<HostData> {
     counters,
     logger,
   })
-  const client = openHttpClient({ policy: config })
   const warn = (error: unknown): void =>
     logger.warn('cannot clean up the data cache', { error: messageOf(error) })
-  let probed: Promise<ImageSupport> | undefined
-  const imageSupport = (): Promise<ImageSupport> =>
-    (probed ??= probeImages({
-      images: config().images,
-      isEmbedded: driver.kind === 'embedded',
-      hasBubblewrap: driver.abilities.seenAt,
-    }))
-  current.reloaded.add(() => {
-    probed = undefined
-    cache.trim().catch(warn)
-  })
+  const observer = openDataObserver(current, driver)
+  current.reloaded.add(() => void cache.trim().catch(warn))
   const release = async (tranche: TrancheId): Promise<void> => {
     await removeDataDirectory(jobsDirectory, tranche)
     await cache.release(tranche)
@@ -93,35 +81,17 @@ export async function openHostData(parts: HostDataParts): Promise<HostData> {
     counters,
     config,
     architecture: () => architectureOf(current),
-    imageSupport,
-    async capacity() {
-      const keptSinceEpochMs = Math.max(cache.keptSinceEpochMs(), chunks.keptSinceEpochMs())
-      return dataCapacityOf({
-        config: config(),
-        cache: { bytesMax: cache.usage().bytesMax, keptSinceEpochMs },
-        images: offeredImages(await imageSupport(), config()),
-      })
-    },
+    imageSupport: () => observer.images(),
+    capacity: () =>
+      observer.capacity({
+        bytesMax: cache.usage().bytesMax,
+        keptSinceEpochMs: Math.max(cache.keptSinceEpochMs(), chunks.keptSinceEpochMs()),
+      }),
     release,
-    async close() {
-      await cache.close()
-      client.close()
-    },
+    close: () => cache.close(),
   }
 }
 
 function architectureOf({ self }: CurrentConfig): string {
   return self.attributes.find(({ name }) => name === 'arch')?.value ?? ''
-}
-
-/** A missing runtime is a problem only if the config names one. */
-function offeredImages(
-  support: ImageSupport,
-  { images }: DataConfig,
-): { readonly support: DataCapacity['images']; readonly problem?: string } {
-  if (support.runtime !== undefined) {
-    return { support: support.runtime === 'apptainer' ? 'gpu' : 'cpu' }
-  }
-  const isRequired = images !== 'auto' && images !== 'none'
-  return { support: 'none', ...(isRequired && { problem: support.reason }) }
 }

@@ -111,7 +111,7 @@ function linkStep(linking: Linking, input: LinkedInput): Step {
   const pending =
     input.kind === 'shared'
       ? files.local(input.file)
-      : files.source(input, () => data.tickets.forSource(tranche, input))
+      : files.source(input, data.tickets.forSource(tranche, input))
   pending.announce()
   return { ...step, run: async () => directory.addFile(input, await pending.fetch()) }
 }

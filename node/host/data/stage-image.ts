@@ -66,7 +66,7 @@ async function inputOf(
   if (!platform) throw invalidList(`the image has no variant for ${data.architecture()}`)
   const blobs = [platform.config, ...platform.layers]
   const pending = blobs.map((blob) => {
-    const file = files.source(blob, () => data.tickets.forBlob(tranche, blob))
+    const file = files.source(blob, data.tickets.forBlob(tranche, blob))
     return { ...file, fetch: () => file.fetch().catch(asFailedSource) }
   })
   const [config, ...layers] = imageFiles(staging, pending).map((file, at) => ({
