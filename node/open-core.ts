@@ -11,14 +11,17 @@ import { addressesMax } from '../protocol/rules/ledger/membership.ts'
 import type { CurrentConfig } from './config/current-config.ts'
 import { queuesIn } from './config/prices.ts'
 import { resultBytesMax } from './config/settings.ts'
+import { openHttpClient } from './data/client.ts'
+import type { AddressPolicy } from './data/interface.ts'
 import { openProjectSlices } from './home/project-slices.ts'
 import { isProjectRequest } from './home/slice-request.ts'
 import { openBidder } from './host/bidder.ts'
-import { openDataObserver, type DataObserver } from './host/data-capacity.ts'
+import { openHostData, type HostData } from './host/data/host-data.ts'
 import { withGuestCores } from './host/guest-cores.ts'
 import { openSpoolSpace } from './host/spool-space.ts'
 import { withJobAccounts } from './host/sudo-workspace.ts'
 import { openTaskAccess } from './host/task-access.ts'
+import { openTicketClient } from './host/ticket-client.ts'
 import { watchScheduler, type Watch } from './host/watch-scheduler.ts'
 import { cosignaturesOf } from './ledger/cosignatures.ts'
 import { openLiveLog, type LiveLog } from './ledger/live-log.ts'
@@ -41,6 +44,7 @@ import { isJobRequest, openServing, type Serving } from './serving.ts'
 import { openWorkspace } from './staging/workspace.ts'
 import { markName, markOf, raiseMarkTo } from './store/high-water-mark.ts'
 import { clock } from './system/clock.ts'
+import { openCounters } from './system/counters.ts'
 import { messageOf, Problem } from './system/failure.ts'
 import { Listeners } from './system/listeners.ts'
 import { openMeasurements, type Measurements } from './system/measurements.ts'
@@ -51,6 +55,8 @@ import { progressOf } from './views/jobs/transfer-progress.ts'
 const stagingLanes = 8
 const schedulingLanes = 4
 const cleanupLanes = 2
+const remoteLanes = 16
+const ticketTimeoutMs = 90_000
 
 export interface CoreOptions {
   /** Called after an error from which the daemon cannot recover. The event loop has stopped. */
@@ -77,6 +83,7 @@ export interface Core extends Phase {
   readonly measures: Measurements
   readonly overview: Overview
   readonly tally: Tally
+  readonly data: HostData
   /** Notified when the state machine has queued notifications for users. */
   readonly noticesQueued: Listeners
 }
@@ -101,7 +108,6 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
   )
   const measures = opened.add(openMeasurements(), (one) => one.stop())
   const driver = await startDriver(parts, opened, measures)
-  const dataObserver = openDataObserver(current, driver)
   const overview = openOverview(tables, site)
   const tally = openTally(tables, site)
   const writing = (writes: readonly Write[]): void => {
@@ -131,6 +137,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
     (one) => one.stop(),
   )
   serving.register({ matches: isProjectRequest, handle: slices.answer })
+  const data = await openData(parts, opened, { driver, network, serving })
   const shared = { site, loop, network, store: chunks, logger }
   const lanes = (width: number): Lanes => opened.add(openLanes(width, logger), (one) => one.stop())
   const bidder = opened.add(openBidder({ loop, logger }, config.market.bidder), (one) => one.stop())
@@ -141,6 +148,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
       ...shared,
       driver,
       workspace,
+      data,
       outputBytesMax: resultBytesMax(config),
       chargeAccount: (owner) =>
         schedulerAccountFor(current.self.billing?.schedulerAccounts ?? [], owner),
@@ -156,6 +164,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
     staging: lanes(stagingLanes),
     scheduling: lanes(schedulingLanes),
     clearing: lanes(cleanupLanes),
+    remote: lanes(remoteLanes),
     connectMembers: () => network.setMembers(membersOf(parts)),
     raiseMark: () => raiseMark(parts, loop),
     pollSoon: () => pollRequested.notify(),
@@ -163,7 +172,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
   }
   effects.add((effect) => perform(performers, effect))
   loop.push({ kind: 'started', addresses: [...network.addresses()].slice(0, addressesMax) })
-  const watch = opened.add(openWatch(parts, driver, loop, dataObserver), (one) => one.stop())
+  const watch = opened.add(openWatch(parts, driver, loop, data), (one) => one.stop())
   pollRequested.add(() => watch.poll())
   current.reloaded.add(() => {
     bidder.use(current.config.market.bidder)
@@ -180,8 +189,31 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
     measures,
     overview,
     tally,
+    data,
     noticesQueued,
   }
+}
+
+async function openData(
+  parts: CoreParts,
+  opened: Opened,
+  { driver, network, serving }: Pick<Core, 'driver' | 'network' | 'serving'>,
+): Promise<HostData> {
+  const { site } = parts.self
+  const policy = (): AddressPolicy => parts.current.config.data
+  const client = opened.add(openHttpClient({ policy }), (one) => one.close())
+  const tickets = opened.add(
+    openTicketClient({
+      client,
+      request: (home, text, signal) =>
+        home === site
+          ? serving.request(site, text)
+          : network.request(home, text, { timeoutMs: ticketTimeoutMs, signal }),
+    }),
+    (one) => one.stop(),
+  )
+  const data = await openHostData({ ...parts, driver, client, tickets, counters: openCounters() })
+  return opened.add(data, (one) => one.close())
 }
 
 async function startDriver(
@@ -281,10 +313,10 @@ function openLog({ directory, keys, store, tables, snapshots }: CoreParts): Prom
 }
 
 function openWatch(
-  { directory, config, current, logger, chunks }: CoreParts,
+  { directory, config, logger, chunks }: CoreParts,
   driver: Driver,
   loop: Loop,
-  dataObserver: DataObserver,
+  data: HostData,
 ): Watch {
   const { scheduler } = config
   const space = openSpoolSpace({ directory, bytesMax: config.staging.spoolBytesMax, chunks })
@@ -295,10 +327,7 @@ function openWatch(
     walltimeSecondsMax:
       scheduler.kind === 'embedded' ? scheduler.walltimeSecondsMax : Number.MAX_SAFE_INTEGER,
     spoolBytesFree: () => space.bytesFree(),
-    dataCapacity: () =>
-      dataObserver.capacity({
-        bytesMax: current.config.data.cacheBytesMax ?? config.staging.spoolBytesMax,
-      }),
+    dataCapacity: () => data.capacity(),
     ...config.polling,
   })
 }

@@ -1,7 +1,7 @@
 // Creates the driver for the configured scheduler.
 
 import { existsSync, readdirSync, realpathSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { dirname, join, resolve } from 'node:path'
 import { unreachable } from '../protocol/base/assert.ts'
 import type { Config } from './config/config.ts'
 import type { SlurmConfig } from './config/scheduler.ts'
@@ -33,7 +33,7 @@ export function driverFor(config: Config, directory: string): Driver {
       ...(scheduler.sandbox !== 'none' && {
         sandbox: {
           kind: scheduler.sandbox,
-          hide: [directory],
+          hide: [directory, resolve(directory, config.staging.jobsDirectory)],
           show: scheduler.sandboxShow,
           network: scheduler.sandboxNetwork,
           view: scheduler.sandboxView,

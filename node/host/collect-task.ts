@@ -16,7 +16,14 @@ import { loadTree } from '../staging/stored-tree.ts'
 import { clock } from '../system/clock.ts'
 import { codeOf, messageOf } from '../system/failure.ts'
 import { endMarkers } from './foreign-scripts/own-job.ts'
-import { inputTreeOf, outOwner, workOf, type HostParts, type Work } from './host-work.ts'
+import {
+  dataDirectoryOf,
+  inputTreeOf,
+  outOwner,
+  workOf,
+  type HostParts,
+  type Work,
+} from './host-work.ts'
 
 const triesMax = 6
 const retryMs = 5_000
@@ -39,6 +46,7 @@ export async function collectTask(
     const directory = parts.workspace.directory(id, task)
     const how = await requestedEnd(parts, work, task)
     const isRequeued = how === 'requeued'
+    const staged = dataDirectoryOf(parts, work)
     const collected = await collectWithinLimits(
       parts,
       directory,
@@ -51,6 +59,7 @@ export async function collectTask(
         attributes: tranche.restarts !== undefined,
         seenAt: tranche.restarts === undefined ? undefined : document.seen_at,
         inputs: () => inputsOf(parts, work),
+        isStagedLink: (path, target) => staged?.isStagedLink(task, path, target) ?? false,
         // Files that a checkpoint or an earlier job added to the inputs are also results.
         isChangedOnly: returnsChangedFiles(document) && !isRequeued && !tranche.inputs,
       },
@@ -66,7 +75,7 @@ export async function collectTask(
       (collected.missing.length > 0 ||
         (document.outputs.length === 0 && task === tranche.tasks[0]?.[0]))
     const unmatched = shouldListUnmatched
-      ? await unmatchedFiles(parts, work, { directory, collected })
+      ? await unmatchedFiles(parts, work, { task, collected })
       : []
     const unreturned = unreturnedOf([...problems, ...unmatched], {
       count: count + unmatched.length,
@@ -109,8 +118,9 @@ async function requestedEnd(
 async function unmatchedFiles(
   parts: HostParts,
   work: Work,
-  { directory, collected }: { readonly directory: string; readonly collected: Collected },
+  { task, collected }: { readonly task: number; readonly collected: Collected },
 ): Promise<readonly { readonly path: string; readonly reason: 'unmatched' }[]> {
+  const directory = parts.workspace.directory(work.tranche.id, task)
   const top = await parts.workspace.inspect(directory, '', { offset: 0, bytesMax: 0 })
   const entries =
     top.kind === 'directory' ? top.entries.filter(({ name }) => !name.startsWith('.')) : []
@@ -123,6 +133,7 @@ async function unmatchedFiles(
       ])
       .map((path) => path.split('/', 1)[0]),
   )
+  for (const name of (await dataDirectoryOf(parts, work)?.namesOf(task)) ?? []) known.add(name)
   return entries
     .filter(({ name }) => !known.has(name))
     .map(({ name, kind }) => ({

@@ -17,7 +17,7 @@ import { usesSudo } from '../scheduler/processes/switch-account.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import type { Workspace } from '../staging/workspace.ts'
 import { clock } from '../system/clock.ts'
-import { Failure, messageOf } from '../system/failure.ts'
+import { codeOf, Failure, messageOf } from '../system/failure.ts'
 import type { Logger } from '../system/logger.ts'
 import { requireAccess } from './account-check.ts'
 import { DataDirectory } from './data/data-directory.ts'
@@ -115,7 +115,7 @@ export async function stageTranche(
       parts.logger.info('a source failed', { tranche: id, count: failures.length, error: detail })
       return parts.loop.push({ kind: 'trancheSourcesFailed', tranche: id, failures })
     }
-    const code = error instanceof Failure ? error.code : ''
+    const code = error instanceof Failure ? codeOf(error) : ''
     parts.logger.warn('staging failed', { tranche: id, code, error: detail })
     const isPermanent = permanent.has(code)
     parts.loop.push({ kind: 'trancheStagingFailed', tranche: id, permanent: isPermanent, detail })
@@ -146,7 +146,9 @@ export function dataDirectoryOf(
   { data }: HostParts,
   { tranche, document }: Work,
 ): DataDirectory | undefined {
-  return document.data || tranche.inputs ? new DataDirectory(data.jobsDirectory, tranche) : undefined
+  return document.data || tranche.inputs
+    ? new DataDirectory(data.jobsDirectory, tranche)
+    : undefined
 }
 
 /** Returns the job account, or undefined if the job runs under the daemon's account. */
@@ -261,7 +263,9 @@ function variablesOf(
   return {
     ...Object.fromEntries(environment.variables),
     // The task's wrappers use this path to find the scheduler's commands and bubblewrap.
-    ...((hasPreface(document) || document.data?.image) && { GRIDNODE_HOST_PATH: environment.hostPath }),
+    ...((hasPreface(document) || document.data?.image) && {
+      GRIDNODE_HOST_PATH: environment.hostPath,
+    }),
     GRIDNODE_JOB_ID: job,
     GRIDNODE_JOB_NAME: document.name,
     GRIDNODE_USER: document.user,

@@ -68,7 +68,10 @@ export function openCachedFiles(staging: Staging): CachedFiles {
       const { executable, sizeBytes, chunks } = file
       const peer = trees.submitted?.peer
       const pending = pendingOf('home', {
-        name: localCacheName(sha256Hex(JSON.stringify([executable, sizeBytes, chunks])), document.key),
+        name: localCacheName(
+          sha256Hex(JSON.stringify([executable, sizeBytes, chunks])),
+          document.key,
+        ),
         sizeBytes,
         fill: (path, stop, onBytes) =>
           assembleFile({ file, path, store, peer, signal: stop, onBytes }).catch(asResumable),

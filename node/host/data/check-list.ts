@@ -1,11 +1,7 @@
 // [DATA-3] Verifies a data list against the `data` key of its job. The host based its bid on that
 // key, and the list comes from another site. Pure.
 
-import type {
-  DataEntry,
-  DataList,
-  Source,
-} from '../../../protocol/rules/jobs/data/data-list.ts'
+import type { DataEntry, DataList, Source } from '../../../protocol/rules/jobs/data/data-list.ts'
 import { imageSources } from '../../../protocol/rules/jobs/data/data-list.ts'
 import type { JobData } from '../../../protocol/rules/jobs/data/job-data.ts'
 import { quoted } from '../../staging/staging-error.ts'
@@ -46,5 +42,5 @@ function totalBytes(sources: readonly Source[]): number {
   for (const { url, offset, size_bytes: size, sha256, etag, last_modified: time } of sources) {
     sizes.set(JSON.stringify([url, offset, size, sha256, etag, time]), size)
   }
-  return sizes.values().reduce((sum, size) => sum + size, 0)
+  return [...sizes.values()].reduce((sum, size) => sum + size, 0)
 }

@@ -93,5 +93,5 @@ export async function openHostData(parts: HostDataParts): Promise<HostData> {
 }
 
 function architectureOf({ self }: CurrentConfig): string {
-  return self.attributes.find(({ name }) => name === 'arch')?.value ?? ''
+  return String(self.attributes.find(({ name }) => name === 'arch')?.value ?? '')
 }

@@ -2,8 +2,11 @@
 // need, and returns the tree of each task. A job without a list gets its entire input tree.
 
 import { rangesValues } from '../../../protocol/base/ranges.ts'
-import { dataListPath, type DataList } from '../../../protocol/rules/jobs/data/data-list.ts'
-import { inheritedListPath } from '../../../protocol/rules/jobs/data/uploads.ts'
+import {
+  dataDirectory,
+  dataListPath,
+  type DataList,
+} from '../../../protocol/rules/jobs/data/data-list.ts'
 import type { Manifest } from '../../../protocol/rules/jobs/manifest.ts'
 import type { DirectoryPlan } from '../job-directories.ts'
 import { checkDataList } from './check-list.ts'
@@ -15,6 +18,7 @@ import type { Staging } from './staging.ts'
 
 export type StagedInputs = Pick<DirectoryPlan, 'manifest' | 'inputsOf'>
 
+const inheritedListPath = `${dataDirectory}/inherited.json`
 const noInputs: Manifest = { files: [], directories: [] }
 
 /**
@@ -105,7 +109,7 @@ function taskTrees(
   )
   const isEmpty = ({ files, directories, links }: Required<Manifest>): boolean =>
     files.length + directories.length + links.length === 0
-  if (!each && ownTrees.values().every(isEmpty)) return { manifest }
+  if (!each && [...ownTrees.values()].every(isEmpty)) return { manifest }
   return {
     manifest,
     inputsOf(task) {

@@ -42,7 +42,8 @@ export function openTransferTotals(progress: StagingProgress): TransferTotals {
   return {
     expect,
     onTreeProgress({ bytesDone, bytesTotal }) {
-      if (tree?.bytesTotal !== bytesTotal) tree = { transfer: expect('home', bytesTotal), bytesTotal }
+      if (tree?.bytesTotal !== bytesTotal)
+        tree = { transfer: expect('home', bytesTotal), bytesTotal }
       tree.transfer.onBytes(bytesDone)
     },
     setUnpacking: (isUnpacking) => progress.setUnpacking(isUnpacking),
