@@ -40,7 +40,11 @@ export async function syncTree(path: string, signal: AbortSignal): Promise<void>
     (last = last.then(async () => {
       signal.throwIfAborted()
       const handle = await fs.open(one, 'r').catch(ignoring('EACCES'))
-      await handle?.sync().finally(() => handle.close())
+      try {
+ await handle?.sync()
+} finally {
+ await handle?.close()
+}
     }))
   await walk(Buffer.from(path), {
     onFile: async (file, isRegular) => (isRegular ? sync(file) : undefined),

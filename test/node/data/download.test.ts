@@ -1,19 +1,18 @@
 // Tests downloads against servers that interrupt transfers, ignore ranges or change files [DATA-5].
 
-import { randomBytes } from 'node:crypto'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { openHttpClient } from '../../../node/data/client.ts'
 import { download, sourceErrorText, type DownloadOptions } from '../../../node/data/download.ts'
 import type { DataError } from '../../../node/data/interface.ts'
-import { sha256Hex } from '../../../protocol/base/crypto.ts'
+import { sha256, sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Source } from '../../../protocol/rules/jobs/data/data-list.ts'
 import { assert, suite, type Context } from '../../harness.ts'
 import { startRange, startScriptedServer, type Handler } from './scripted-server.ts'
 
 const t = suite('data download')
 const mebibyte = 2 ** 20
-const large = Buffer.alloc(65 * mebibyte + 3, randomBytes(1_000_003))
+const large = Buffer.alloc(65 * mebibyte + 3, Buffer.concat(Array.from({ length: 1_021 }, (_, index) => sha256(String(index)))))
 const medium = large.subarray(0, 4 * mebibyte)
 const small = large.subarray(0, 1_000)
 
@@ -66,17 +65,17 @@ t('a later call resumes, unless the URL differs or a reboot lost unsynced data',
     if (index % 2 === 1) response.end(part)
     else response.write(part.subarray(0, mebibyte), () => request.socket.end())
   })
-  const sha256 = sha256Hex(medium)
-  const interrupt = () => assert.rejects(fetch({ sha256 }, { retryDelaysMs: [] }), /interrupted/)
+  const pins = { sha256: sha256Hex(medium) }
+  const interrupt = () => assert.rejects(fetch(pins, { retryDelaysMs: [] }), /interrupted/)
   await interrupt()
-  await fetch({ sha256 })
+  await fetch(pins)
   assert.match(ranges()[1] ?? '', /^bytes=[1-9]/)
   await interrupt()
-  await fetch({ sha256, url: `${origin}/other` })
+  await fetch({ ...pins, url: `${origin}/other` })
   await interrupt()
   const record = readFileSync(`${path}.progress`, 'utf8')
   writeFileSync(`${path}.progress`, record.replace(/ \S+/, ' earlier-boot'))
-  await fetch({ sha256 })
+  await fetch(pins)
   assert.equal(ranges().slice(2), [undefined, undefined, undefined, undefined])
 })
 
