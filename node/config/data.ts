@@ -33,6 +33,8 @@ export interface DataConfig {
   readonly never: readonly string[]
   /** May contain credentials, so it must not be logged or published. */
   readonly proxy: string | undefined
+  readonly noProxy?: readonly string[]
+  readonly proxyResolves?: boolean
   /** Undefined means a quarter of the file system of `staging.jobs`. */
   readonly cacheBytesMax: number | undefined
   readonly images: 'auto' | 'bubblewrap' | 'apptainer' | 'none'
@@ -125,6 +127,18 @@ export const dataSections = {
       proxyField,
       '',
     ),
+    no_proxy: key(
+      'Exact origins of from that are reached directly, such as a store in the local network.',
+      fields.lines('origins', parseOrigin),
+      [],
+    ),
+    proxy_resolves: key(
+      'Whether a host name that this machine cannot resolve is passed to the proxy. Its address ' +
+        'then cannot be checked against "public" and never, so enable this only if the proxy ' +
+        'itself denies access to internal networks.',
+      fields.flag(),
+      false,
+    ),
     cache_max: optionalKey(
       'Maximum disk space for cached inputs and images, in cache/ below staging.jobs.',
       fields.bytes({ min: 2 ** 20, max: 2 ** 50 }),
@@ -162,6 +176,8 @@ export function buildData({ data, dataset }: DataRead): DataConfig {
     from: [...new Set(data.from)],
     never: data.never,
     proxy: data.proxy === '' ? undefined : data.proxy,
+    noProxy: data.no_proxy,
+    proxyResolves: data.proxy_resolves,
     cacheBytesMax: data.cache_max,
     images: data.images,
     datasets: new Map(
@@ -184,6 +200,12 @@ export function* dataIssues(read: DataRead): Iterable<readonly [readonly string[
   if (rules.from.length > originsMax) {
     yield [['data', 'from'], `expected at most ${originsMax} origins, got ${rules.from.length}`]
   }
+  const { no_proxy: noProxy, proxy, proxy_resolves: proxyResolves } = read.data
+  const unlisted = noProxy.find((one) => one === publicOrigins || !rules.from.includes(one))
+  if (unlisted !== undefined) {
+    yield [['data', 'no_proxy'], `expected exact origins of data.from, got "${unlisted}"`]
+  }
+  if (proxyResolves && proxy === '') yield [['data', 'proxy_resolves'], 'requires data.proxy']
   const largest = offeredData(rules, { cacheBytesMax: 2 ** 50, images: 'gpu', missingDatasets: [] })
   const size = Buffer.byteLength(encode(unshape(largest)))
   if (size <= offeredDataBytesMax) return

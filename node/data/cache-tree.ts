@@ -41,10 +41,10 @@ export async function syncTree(path: string, signal: AbortSignal): Promise<void>
       signal.throwIfAborted()
       const handle = await fs.open(one, 'r').catch(ignoring('EACCES'))
       try {
- await handle?.sync()
-} finally {
- await handle?.close()
-}
+        await handle?.sync()
+      } finally {
+        await handle?.close()
+      }
     }))
   await walk(Buffer.from(path), {
     onFile: async (file, isRegular) => (isRegular ? sync(file) : undefined),

@@ -34,6 +34,9 @@ export interface MetricsFacts extends CreditFacts {
   /** Number of console pages being viewed. */
   readonly consolePages: number
   readonly spool: { readonly bytes: number; readonly bytesMax: number }
+  readonly cache?:
+    | { readonly bytes: number; readonly bytesInUse: number; readonly bytesMax: number }
+    | undefined
   readonly diskBytesFree: number | undefined
   readonly lastBackupEpochMs?: number | undefined
   readonly process: {
@@ -240,7 +243,7 @@ function marketFamilies(facts: MetricsFacts): AnyFamily[] {
 }
 
 function daemonFamilies(facts: MetricsFacts): AnyFamily[] {
-  const { measures, counters, listeners, spool, diskBytesFree, process } = facts
+  const { measures, counters, listeners, spool, cache, diskBytesFree, process } = facts
   const transfer = {
     in: counters['fetchBytesReceived'] ?? 0,
     out: counters['fetchBytesServed'] ?? 0,
@@ -264,6 +267,14 @@ function daemonFamilies(facts: MetricsFacts): AnyFamily[] {
       'spool_bytes',
       'Disk space used by inputs and results, and its limit.',
       ...by('part', { used: spool.bytes, limit: spool.bytesMax }),
+    ),
+    gauge(
+      'cache_bytes',
+      'Disk space used by the data cache, the part that tasks are using, and the limit.',
+      ...by(
+        'part',
+        cache ? { used: cache.bytes, pinned: cache.bytesInUse, limit: cache.bytesMax } : {},
+      ),
     ),
     gauge(
       'disk_free_bytes',

@@ -18,8 +18,8 @@ t('each one that is counted is described, and no other', () => {
       }
     }
   }
-  for (const source of filesBelow('node/net', '.ts').map(read)) {
-    for (const [, name = ''] of source.matchAll(/counters\.add\('([A-Za-z]+)'/g)) counted.push(name)
+  for (const source of ['node/net', 'node/data'].flatMap((one) => filesBelow(one, '.ts')).map(read)) {
+    for (const [, name = ''] of source.matchAll(/counters\??\.add\('([A-Za-z_]+)'/g)) counted.push(name)
   }
   same(counterGroups.flatMap(({ counters }) => Object.keys(counters)), counted, 'counters')
 })

@@ -57,6 +57,18 @@ export const counterGroups: readonly CounterGroup[] = [
     },
   },
   {
+    about: 'Downloads and the data cache',
+    counters: {
+      data_bytes_fetched: 'bytes received from the servers of inputs and images',
+      data_retries: 'download requests repeated after a temporary failure',
+      cache_hits: 'files and images found in the cache',
+      cache_hit_bytes: 'total size of the files and images found in the cache',
+      cache_misses: 'files and images that had to be fetched, copied or unpacked',
+      cache_evictions: 'unused entries deleted to free space',
+      cache_full: 'entries that did not fit in the cache or on its disk',
+    },
+  },
+  {
     about: 'Claims and payment',
     counters: {
       report_foreign_task: 'reports of tasks that are not part of their contract',

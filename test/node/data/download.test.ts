@@ -12,7 +12,10 @@ import { startRange, startScriptedServer, type Handler } from './scripted-server
 
 const t = suite('data download')
 const mebibyte = 2 ** 20
-const large = Buffer.alloc(65 * mebibyte + 3, Buffer.concat(Array.from({ length: 1_021 }, (_, index) => sha256(String(index)))))
+const large = Buffer.alloc(
+  65 * mebibyte + 3,
+  Buffer.concat(Array.from({ length: 1_021 }, (_, index) => sha256(String(index)))),
+)
 const medium = large.subarray(0, 4 * mebibyte)
 const small = large.subarray(0, 1_000)
 
