@@ -6,6 +6,7 @@ import { formatCredits, formatDuration } from '../base/units.ts'
 import { ceilingsText } from '../rules/jobs/constraints.ts'
 import type { Directives } from './directives.ts'
 import { jobDefaults, sizeOf } from './job-document.ts'
+import { withoutQuery, type UrlOption } from './options/data-options.ts'
 import type { BeginOption, JobOptions } from './options/job-options.ts'
 import { tasksVariable } from './slurm/layout.ts'
 
@@ -51,6 +52,8 @@ export function explainRows(explained: Explained): ExplainRow[] {
     add('interpreter', interpreter, 'shell')
   }
   if (merged.array) add('tasks', arrayText(merged.array), 'array')
+  if (merged.each !== undefined) add('each', merged.each, 'each')
+  if (merged.image !== undefined) add('image', merged.image, 'image')
   addSize(merged, add)
   add(
     'walltime',
@@ -134,13 +137,23 @@ export function beginText(begin: BeginOption): string {
     : `${year}${month}-${two(begin.day)} ${clock}`
 }
 
+function urlText({ url, name, sha256, bytes, token }: UrlOption): string {
+  const options = { name, sha256, bytes: bytes && `${bytes.first}-${bytes.last}`, token }
+  const set = Object.entries(options).filter(([, value]) => value !== undefined)
+  return [withoutQuery(url), ...set.map((pair) => pair.join('='))].join(',')
+}
+
 function addFiles(merged: JobOptions, add: Add): void {
   const { inputs, outputs, environment, wholeEnvironment } = merged
   if (inputs) {
-    const parts = inputs.map(({ path, name }) => (name === undefined ? path : `${path}=${name}`))
+    const parts = inputs.map(({ path, name, source }) => {
+ if (source) return urlText(source)
+ return name === undefined ? path : `${path}=${name}`
+})
     add('in', parts.join(', '), 'inputs')
   }
   if (outputs) add('out', outputs.join(', '), 'outputs')
+  if (merged.outTo) add('out to', urlText(merged.outTo), 'outTo')
   const variables = (environment ?? []).map(({ name, value }) =>
     value === undefined ? name : `${name}=${value}`,
   )

@@ -5,6 +5,7 @@ import { ok, refuse, type Outcome } from '../base/outcome.ts'
 import { formatRanges } from '../base/ranges.ts'
 import { shaped, unshape } from '../base/shape.ts'
 import { defaultBudgetMin } from '../rules/jobs/budget.ts'
+import type { JobData } from '../rules/jobs/data/job-data.ts'
 import { withGpuModel } from '../rules/jobs/gpu-model.ts'
 import { jobDocumentShape, type Dialect, type JobDocument } from '../rules/jobs/job.ts'
 import { describeStageRefusal } from '../rules/jobs/manifest.ts'
@@ -35,6 +36,8 @@ export interface JobRequest {
   readonly script: string
   readonly args: readonly string[]
   readonly inputs: { readonly treeHash: string; readonly sizeBytes: number }
+  /** [DATA-3] The summary of the data list, which is part of `inputs`. */
+  readonly data?: JobData | undefined
   readonly user: { readonly name: string; readonly publicKeyHex: string }
   readonly nonce: string
   readonly env: Readonly<Record<string, string | undefined>>
@@ -83,6 +86,7 @@ export function jobDocument(request: JobRequest): Outcome<JobDocument, BadJob> {
     walltime_seconds: options.walltimeSeconds ?? jobDefaults.walltimeSeconds,
     inputs: request.inputs.treeHash,
     inputs_bytes: request.inputs.sizeBytes,
+    ...(request.data && { data: request.data }),
     outputs,
     requirements: requirementsOf(request),
     ...(options.rank !== undefined && { rank: options.rank }),

@@ -82,13 +82,17 @@ export function inheritedVariables({ options, env }: EnvironmentRequest): {
   )
   // Inside a job, the scheduler's variables describe that job.
   const isInJob = ['SLURM_JOB_ID', 'PBS_JOBID', 'LSB_JOBID', 'SGE_TASK_ID'].some((id) => id in env)
+  // [DATA-8] A variable that contains a token is a secret, whatever its name.
+  const tokens = new Set(
+    [options.outTo, ...(options.inputs ?? []).map(({ source }) => source)].map((url) => url?.token),
+  )
   let remaining = inheritedLengthMax
   for (const [name, value] of Object.entries(env)) {
     if (value === undefined || named.has(name)) continue
     if (isSessionVariable(name)) {
       const isExpected = isInJob || !isSchedulerVariable(name) || commonSettings.test(name)
       if (!isExpected) withheld.scheduler.push(name)
-    } else if (looksSecret(name, value)) withheld.secret.push(name)
+    } else if (tokens.has(name) || looksSecret(name, value)) withheld.secret.push(name)
     else if (!isPossibleVariable(name, value) || name.length + value.length > remaining) {
       withheld.unfit.push(name)
     } else {

@@ -6,7 +6,7 @@ import { exceedsBytes } from '../../base/encoding.ts'
 import { parseSiteName, type SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import { ok, refuse, type Outcome } from '../../base/outcome.ts'
-import { addRanges, rangesOf, rangesSize, type Ranges } from '../../base/ranges.ts'
+import { addRanges, rangesSize, type Ranges } from '../../base/ranges.ts'
 import {
   divUp,
   parseBytes,
@@ -25,6 +25,8 @@ import {
 import { projectPattern } from '../../rules/jobs/users/account-map.ts'
 import { projectKey } from '../../rules/jobs/users/project-name.ts'
 import { grantNamePattern } from '../../rules/ledger/statement.ts'
+import { readArrayPart } from './array-part.ts'
+import * as data from './data-options.ts'
 
 export interface ArrayOption {
   readonly tasks: Ranges
@@ -36,6 +38,8 @@ export interface InputOption {
   readonly path: string
   /** The path in the job's directory; defaults to the file's name. */
   readonly name?: string
+  /** Set if the input is a URL; `path` is then that URL without its query. */
+  readonly source?: data.UrlOption
 }
 
 export interface EnvironmentOption {
@@ -53,7 +57,11 @@ export interface JobOptions {
   readonly walltimeSeconds?: number
   readonly array?: ArrayOption
   readonly inputs?: readonly InputOption[]
+  /** A pattern: the job is an array with one task per match. */
+  readonly each?: string
+  readonly image?: string
   readonly outputs?: readonly string[]
+  readonly outTo?: data.UrlOption
   readonly environment?: readonly EnvironmentOption[]
   readonly budget?: Microcredits
   readonly allocation?: string
@@ -171,6 +179,9 @@ const readers = {
   walltime: (text) => readSeconds(text, (walltimeSeconds) => ({ walltimeSeconds })),
   array: readArray,
   in: readInput,
+  each: (text) => dataOption(text, data.readEach, (each) => ({ each })),
+  image: (text) => dataOption(text, data.readImage, (image) => ({ image })),
+  'out-to': (text) => dataOption(text, data.readOutTo, (outTo) => ({ outTo })),
   out: (text) =>
     text === '' ? bad('a path or pattern such as results/*.csv', text) : ok({ outputs: [text] }),
   env: readEnvironment,
@@ -384,21 +395,22 @@ function tooMany(text: string): Bad {
   return bad(`at most ${limits.tasksPerJob} tasks`, text)
 }
 
-function readArrayPart(part: string): Ranges | 'too_many' | undefined {
-  const match = /^([0-9]{1,9})(?:-([0-9]{1,9})(?::([0-9]{1,9}))?)?$/.exec(part)
-  if (!match) return undefined
-  const first = Number(match[1])
-  const last = match[2] === undefined ? first : Number(match[2])
-  const step = match[3] === undefined ? 1 : Number(match[3])
-  if (last < first || step < 1) return undefined
-  if (step === 1) return [[first, last]]
-  const count = Math.floor((last - first) / step) + 1
-  if (count > limits.tasksPerJob) return 'too_many'
-  return rangesOf(Array.from({ length: count }, (_, i) => first + i * step))
+export function dataOption<T>(
+  text: string,
+  parse: (text: string) => Outcome<T, string>,
+  build: (value: T) => JobOptions,
+): Read {
+  const read = parse(text)
+  return read.ok ? ok(build(read.value)) : bad(read.refusal, data.withoutQuery(text))
 }
 
-/** Parses `PATH` or `PATH=NAME`, splitting at the last `=`. */
+/** Parses a URL with its options, `PATH`, or `PATH=NAME`, splitting at the last `=`. */
 function readInput(text: string): Read {
+  if (data.isUrl(text)) {
+    return dataOption(text, data.readSource, (source) => ({
+      inputs: [{ path: data.withoutQuery(source.url), source }],
+    }))
+  }
   const at = text.lastIndexOf('=')
   const path = at < 0 ? text : text.slice(0, at)
   const name = at < 0 ? undefined : text.slice(at + 1)

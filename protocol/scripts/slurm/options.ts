@@ -1,12 +1,14 @@
-// Lists the options of Slurm's sbatch 22.05: whether they take a value, how they may be
-// abbreviated, and how each is handled. layout.ts computes the cores, nodes and memory that they
-// request in combination.
+// Lists the options of Slurm's sbatch 22.05 and of its pyxis plugin: whether they take a value, how
+// they may be abbreviated, and how each is handled. layout.ts computes the cores, nodes and memory
+// that they request in combination.
 
 import { ok, type Outcome } from '../../base/outcome.ts'
 import { readAs, readSlurmBegin } from '../options/begin-time.ts'
+import { readPyxisImage } from '../options/data-options.ts'
 import { readLicenses, readSlurmDependency } from '../options/dependency-syntax.ts'
 import {
   badValue,
+  dataOption,
   readArray,
   readJobOption,
   readProject,
@@ -54,7 +56,11 @@ const longOptions: ReadonlyMap<string, Takes> = new Map(
     'parsable partition= power= prefer= priority= profile= propagate? qos= quiet reboot ' +
     'requeue reservation= signal= sockets-per-node= spread-job switches= tasks-per-node= ' +
     'test-only thread-spec= threads-per-core= time= time-min= tmp= uid= usage use-min-nodes ' +
-    'verbose version wait wait-all-nodes= wckey= wrap='
+    'verbose version wait wait-all-nodes= wckey= wrap= ' +
+    'container-image= container-mounts= container-workdir= container-name= container-save= ' +
+    'container-env= container-mount-home no-container-mount-home container-remap-root ' +
+    'no-container-remap-root container-entrypoint no-container-entrypoint container-writable ' +
+    'container-readonly'
   )
     .split(' ')
     .map((word) => {
@@ -138,6 +144,10 @@ const ignoredOptions: Readonly<Record<string, string>> = {
   'acctg-freq': 'the host sets the sampling interval',
   clusters: 'only sbatch interprets it as site names; use #GRID --sites instead',
   comment: 'it is only a comment',
+  'container-env': "the job's variables always override those of the image",
+  'container-name': 'the host caches images by their content',
+  'container-readonly': 'the image is always read-only',
+  'container-workdir': "the script starts in the job's directory",
   contiguous: placement,
   'core-spec': placement,
   'cpu-freq': 'the host sets the CPU frequency',
@@ -157,6 +167,9 @@ const ignoredOptions: Readonly<Record<string, string>> = {
   'mem-bind': placement,
   network: 'the host configures the network',
   nice: 'each site sets its own scheduling policy',
+  'no-container-entrypoint': 'the entry point of an image is never run',
+  'no-container-mount-home': 'the home directory is never mounted',
+  'no-container-remap-root': 'a task is never mapped to root',
   'no-kill': 'a task fails if it loses a node',
   'ntasks-per-core': placement,
   'ntasks-per-socket': placement,
@@ -193,6 +206,15 @@ const adviceForms: Readonly<Record<string, readonly [RegExp, string]>> = {
 }
 
 const notSupported = 'not supported'
+const unsupportedOptions: Readonly<Record<string, string>> = {
+  'container-entrypoint': 'the entry point of an image is never run; call it in the script',
+  'container-mount-home': 'the host does not have your home directory; use #GRID --in',
+  'container-mounts':
+    'the host does not have these directories; use #GRID --in PATH, --in URL or --in data:NAME',
+  'container-remap-root': 'a task cannot run as root',
+  'container-save': 'the image is read-only',
+  'container-writable': "the image is read-only; write to the job's directory or to /tmp",
+}
 
 const localOptions = /^(cluster-constraint|constraint|nodefile|nodelist)$/
 
@@ -225,6 +247,8 @@ const readers: Readonly<Record<string, (text: string) => Outcome<JobOptions, Bad
   array: readArray,
   begin: readSlurmBegin,
   chdir: (text) => readPath(text, (workDirectory) => ({ workDirectory })),
+  container: (text) => readPath(text, (bundle) => ({ image: `${bundle}/rootfs` })),
+  'container-image': (text) => dataOption(text, readPyxisImage, (image) => ({ image })),
   deadline: (text) => readAs('deadline', readSlurmBegin(text)),
   dependency: readSlurmDependency,
   error: (text) => readPath(noneIsNull(text), (stderrPath) => ({ stderrPath })),
@@ -304,7 +328,7 @@ export function treatSbatchOption(name: string, text: string): Outcome<SbatchTre
       'sites with --sites'
     return ok({ kind: 'refused', why, unless: ['requirements', 'sites'] })
   }
-  return ok({ kind: 'refused', why: notSupported })
+  return ok({ kind: 'refused', why: entry(unsupportedOptions, name) ?? notSupported })
 }
 
 /**
