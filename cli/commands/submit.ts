@@ -1,34 +1,31 @@
 // `gridnode submit`: reads the script and its directives, uploads the inputs to the daemon, and
 // signs and submits the job.
 
-import { relative } from 'node:path'
 import type { SubmitResponse } from '../../node/http/api/jobs.ts'
 import { toHex } from '../../protocol/base/crypto.ts'
 import { unshape } from '../../protocol/base/shape.ts'
 import { formatBytes, formatCredits } from '../../protocol/base/units.ts'
 import { ceilingsText, type Constraints } from '../../protocol/rules/jobs/constraints.ts'
 import { signJob, type JobDocument } from '../../protocol/rules/jobs/job.ts'
+import { rangesSize } from '../../protocol/base/ranges.ts'
 import { sizeOf } from '../../protocol/rules/jobs/manifest.ts'
 import type { Directives } from '../../protocol/scripts/directives.ts'
 import type { JobRequest } from '../../protocol/scripts/job-document.ts'
-import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
 import { slurmAliases } from '../../protocol/scripts/options/native-options.ts'
 import { spellingsOf, type OptionTable } from '../base/arguments.ts'
 import { underHeading, wrap, type Command, type Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
-import { clockText, jsonText, plural, printable } from '../base/output.ts'
+import { clockText, jsonText, plural } from '../base/output.ts'
 import { liveLine } from '../base/progress.ts'
 import { freshNonce, openUser, userName } from '../base/user-key.ts'
 import { allowanceText } from '../jobs/allowance-text.ts'
 import { watchJob } from '../jobs/watch.ts'
 import { constraintsOf, postJob } from '../submit/constraints.ts'
-import {
-  requireProgram,
-  sentPaths,
-  takeSnapshot,
-  type PlacedInput,
-  type Snapshot,
-} from '../submit/inputs.ts'
+import { summaryLines } from '../submit/data/data-summary.ts'
+import { readInputTree } from '../submit/data/input-tree.ts'
+import { inputNames, resolveWorkInputs } from '../submit/data/job-inputs.ts'
+import { warnOfInputs } from '../submit/input-warnings.ts'
+import { requireProgram } from '../submit/inputs.ts'
 import { jobDocument } from '../submit/job-request.ts'
 import {
   checkExpressions,
@@ -39,7 +36,6 @@ import {
   ScriptRefused,
   type Work,
 } from '../submit/job-script.ts'
-import { pathWarnings } from '../submit/path-warnings.ts'
 import {
   choiceOf,
   choiceOptions,
@@ -49,7 +45,6 @@ import {
 } from '../submit/plan-selection.ts'
 import { preflight, preflightIfRunning, printNotes } from '../submit/preflight.ts'
 import { carriedScript } from '../submit/script-text.ts'
-import { checkSpoolLimit } from '../submit/spool-limit.ts'
 import { beginEpochMs, resolveDependencies } from '../submit/start-conditions.ts'
 import { uploadSnapshot } from '../submit/upload.ts'
 import { reportVariables } from '../submit/variables.ts'
@@ -68,6 +63,11 @@ export const jobOptionTable: OptionTable = {
       short: 'a',
       value: 'TASKS',
       help: 'array indices: 0-15, 1-9:2, 1,5,7-9; %4 runs at most 4 tasks concurrently',
+    },
+    each: {
+      kind: 'value',
+      value: 'PATTERN',
+      help: 'run one task per local or s3:// match; a task gets only its match, whose path is in $GRIDNODE_INPUT',
     },
     template: {
       kind: 'value',
@@ -119,7 +119,15 @@ export const jobOptionTable: OptionTable = {
       kind: 'list',
       short: 'i',
       value: 'PATH[=NAME]',
-      help: "input file or directory to copy into the job's directory (repeatable)",
+      help:
+        "input for the job's directory (repeatable): a file or directory (append ,readonly to let " +
+        'tasks share it); an http(s) or s3 URL[,name=PATH][,sha256=HEX][,bytes=A-B]' +
+        "[,token=VARIABLE]; or a site's data set, data:NAME[/PATH]. {task} is replaced by the task number",
+    },
+    image: {
+      kind: 'value',
+      value: 'IMAGE',
+      help: 'container image: docker://REFERENCE, a .sif or .sqsh file, a directory, or data:NAME/PATH',
     },
     out: {
       kind: 'list',
@@ -128,6 +136,11 @@ export const jobOptionTable: OptionTable = {
       help:
         'output files to return, such as results/*.csv (repeatable); default for a script with ' +
         'scheduler directives: all new and changed files',
+    },
+    'out-to': {
+      kind: 'value',
+      value: 'URL/',
+      help: 'upload the --out files from the host to S3 or WebDAV; also takes ,token=VARIABLE',
     },
     env: {
       kind: 'list',
@@ -254,6 +267,10 @@ export const submit: Command = {
       'gridnode submit --array 1-100 --in data --out "out/*" --budget 20 --wait job.sh',
       'submit an array of 100 tasks and wait for it',
     ],
+    [
+ "gridnode submit --image docker://python:3.13 --each 's3://lab/run7/*.csv' fit.sh",
+ 'run one task per object, in a container',
+ ],
     ['gridnode submit --cores 4 --require \'os == "linux"\' -- make -j4', 'submit a command'],
     [
       'gridnode submit --fetch results job.sh',
@@ -272,23 +289,29 @@ async function runSubmit(context: Context): Promise<number> {
   const { args, terminal, json } = context
   const work = await readWorkOrFail(context)
   const { directives } = work
-  const { merged, commandLine } = mergedOptions(context, directives)
-  await checkExpressions(merged)
-  const seenAt = directorySeen(merged.workDirectory, terminal.cwd)
+  const layers = mergedOptions(context, directives)
+  await checkExpressions(layers.merged)
+  const seenAt = directorySeen(layers.merged.workDirectory, terminal.cwd)
   if (!json && !args.flag('quiet')) {
     await warnOfIgnored(context, directives)
     await warnOfScriptOptions(context)
   }
-  await reportVariables(terminal, merged, { root: seenAt })
+  await reportVariables(terminal, layers.merged, { root: seenAt })
   const line = liveLine(terminal.err, () => terminal.nowEpochMs())
-  const from = commandLine.inputs ? terminal.cwd : work.scriptDirectory
-  const inputs = (merged.inputs ?? []).map((input): PlacedInput => ({ ...input, from }))
+  const inputs = await resolveWorkInputs(context, work, layers)
+  const { options: merged, data } = inputs
   // The program may be an output of a job that this one depends on.
   const [program] = merged.dependencies || seenAt !== undefined ? [] : (args.rest ?? [])
-  if (program !== undefined) await requireProgram(program, terminal.cwd, inputs)
-  const snapshot = await takeSnapshot(inputs, line, (size) => checkSpoolLimit(context, size))
-  if (!json && !args.flag('quiet')) await warnOfPaths(context, { work, merged, snapshot, from })
+  if (program !== undefined) await requireProgram(program, terminal.cwd, inputNames(inputs))
+  const snapshot = await readInputTree(context, inputs, line)
   const dry = args.flag('dry-run')
+  if (!json && !args.flag('quiet')) {
+    await warnOfInputs(context, { work, layers, inputs, snapshot })
+    const tasks = merged.array ? rangesSize(merged.array.tasks) : 1
+    // The standard output of a dry run is the job document.
+    const sink = dry ? terminal.err : terminal.out
+    if (data) await sink.write(`${summaryLines(data, snapshot.data!, tasks).join('\n')}\n`)
+  }
   const after = dry ? [] : await resolveDependencies(context, merged.dependencies)
   const constraints = constraintsOf(merged, terminal.nowEpochMs())
   const beginsEpochMs = beginEpochMs(merged.begin, terminal.nowEpochMs())
@@ -299,6 +322,7 @@ async function runSubmit(context: Context): Promise<number> {
       script: carriedScript({ text: work.script, isUtf8: work.isUtf8 }),
       args: work.args,
       inputs: snapshot,
+      data: snapshot.data,
       user,
       nonce,
       env: terminal.env,
@@ -326,10 +350,11 @@ async function runSubmit(context: Context): Promise<number> {
   const request = { document, constraints: constraints ?? {}, times: quotedTimes(merged) }
   const choice = await choiceOf(context, request)
   const sentBytes = await uploadSnapshot(snapshot, context.client(), line)
+  data?.localImage?.close()
   const { note, sid } = signJob(document, user.signer)
   const signed = choice ? { ...constraints, ...choice.change } : constraints
   const isSilent = json || args.flag('quiet')
-  const response = await postJob(context, { note, sid, user, constraints: signed, isSilent })
+  const response = await postJob(context, { note, sid, user, constraints: signed, isSilent, ...(data && { secrets: data.secrets }) })
   // The summary shows the budget, a chosen plan replaces it, and postJob has its own note.
   const redundant = [
     ...(isSilent ? [] : ['budget_raised', 'no_notifications']),
@@ -390,45 +415,6 @@ async function warnOfScriptOptions({ args, terminal }: Context): Promise<void> {
   await terminal.err.write(
     `note: ${own} is passed to ${script}; options for submit must precede the script\n`,
   )
-}
-
-/**
- * Warns about files referenced by the script that will be missing at the host or not returned from
- * it.
- */
-async function warnOfPaths(
-  { terminal, args }: Context,
-  {
-    work,
-    merged,
-    snapshot,
-    from,
-  }: {
-    readonly work: Work
-    readonly merged: JobOptions
-    readonly snapshot: Snapshot
-    readonly from: string
-  },
-): Promise<void> {
-  const sent = sentPaths(snapshot.manifest)
-  const directory = merged.inputs ? from : terminal.cwd
-  const warnings = pathWarnings({
-    script: args.rest?.join(' ') ?? work.script,
-    directory,
-    env: terminal.env,
-    staysHome: merged.place === 'home',
-    // The files may be outputs of a job that this one depends on.
-    isSent: (path) => merged.dependencies !== undefined || sent(relative(directory, path)),
-  })
-  if (work.directives.dialect && !merged.inputs && !merged.outputs && !merged.dependencies) {
-    const text =
-      "note: no input files are sent; specify them with --in, or see 'gridnode help compat'"
-    await terminal.err.write(`${text}\n`)
-  }
-  for (const text of warnings) {
-    const lines = wrap(`warning: ${printable(text)}`, terminal.err.columns() - 2)
-    await terminal.err.write(`${lines.join('\n  ')}\n`)
-  }
 }
 
 function submittedText(

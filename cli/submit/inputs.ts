@@ -21,6 +21,7 @@ import { bundledBytesMax } from '../../node/http/api/chunk-bundle.ts'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Hash } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
+import type { DataEntry } from '../../protocol/rules/jobs/data/data-list.ts'
 import {
   epochUsOf,
   isBelowLink,
@@ -45,6 +46,8 @@ import { withDirectoriesAbove } from './path-warnings.ts'
 /** An input, and the directory to which its path is relative. */
 export interface PlacedInput extends InputOption {
   readonly from: string
+  /** Another input may contain this one, as with `--in data --each 'data/*'`. */
+  readonly mayRepeat?: true
 }
 
 export interface Snapshot {
@@ -66,7 +69,7 @@ interface FoundFile {
   readonly path: string
   readonly executable: 0 | 1
   readonly sizeBytes: number
-  readonly modifiedEpochUs: number
+  readonly modifiedEpochUs?: number
 }
 
 interface Found {
@@ -84,23 +87,55 @@ export async function takeSnapshot(
   line: LiveLine,
   checkSize?: (sizeBytes: number) => Promise<void>,
 ): Promise<Snapshot> {
-  const found: Found = { files: [], directories: [], links: [] }
   if (inputs.length === 0) {
     const manifest = { files: [], directories: [] }
     return { treeHash: '', sizeBytes: 0, manifest, files: 0, chunks: new Map() }
   }
-  for (const input of inputs) await findInput(input, found)
-  checkUnique(found)
+  const found = await findInputs(inputs)
+  await checkSize?.(totalBytes(found.files))
   const chunks = new Map<Hash, ChunkLocation>()
-  const total = found.files.reduce((sum, file) => sum + file.sizeBytes, 0)
-  await checkSize?.(total)
+  return packSnapshot({ ...found, files: await hashInputs(found.files, chunks, line) }, chunks)
+}
+
+/** Lists the files of the inputs without reading them. */
+export async function findInputs(inputs: readonly PlacedInput[]): Promise<Found> {
+  const found: Found = { files: [], directories: [], links: [] }
+  const sources = new Map(inputs.filter((input) => !input.mayRepeat).map((input) => [nameOf(input), resolve(input.from, input.path)]))
+  for (const input of inputs) {
+    if (input.mayRepeat && isIncluded(input, sources)) continue
+    await findInput(input, found)
+  }
+  checkUnique(found)
+  return found
+}
+
+/** Returns whether another input, given by name and source, already contains this one. */
+function isIncluded(input: PlacedInput, sources: ReadonlyMap<string, string>): boolean {
+  const names = nameOf(input).split('/')
+  return [...names, ''].some((_, count) => {
+    const above = sources.get(names.slice(0, count).join('/'))
+    return above !== undefined && join(above, ...names.slice(count)) === resolve(input.from, input.path)
+  })
+}
+
+export function totalBytes(files: readonly { readonly sizeBytes: number }[]): number {
+  return files.reduce((sum, file) => sum + file.sizeBytes, 0)
+}
+
+/** Hashes the files, and adds the locations of their chunks to `chunks`. */
+export async function hashInputs(
+  found: readonly FoundFile[],
+  chunks: Map<Hash, ChunkLocation>,
+  line: LiveLine,
+): Promise<ManifestFile[]> {
+  const total = totalBytes(found)
   const files: ManifestFile[] = []
   let [done, cachedBytes] = [0, 0]
   const onBytes = (bytes: number): void => {
     done += bytes
     line.show(transferText('reading', Math.min(done, total), total))
   }
-  for (const file of found.files) {
+  for (const file of found) {
     if (file.sizeBytes > bundledBytesMax) files.push(await hashFile(file, chunks, onBytes))
     else {
       const isCached = cachedBytes + file.sizeBytes <= cachedBytesMax
@@ -110,15 +145,7 @@ export async function takeSnapshot(
     }
   }
   line.clear()
-  return packSnapshot({ ...found, files }, chunks)
-}
-
-/** Returns the total size of the inputs without reading them. */
-export async function sizeOfInputs(inputs: readonly PlacedInput[]): Promise<number> {
-  const found: Found = { files: [], directories: [], links: [] }
-  for (const input of inputs) await findInput(input, found)
-  checkUnique(found)
-  return found.files.reduce((sum, file) => sum + file.sizeBytes, 0)
+  return files
 }
 
 /**
@@ -143,17 +170,18 @@ export function packSnapshot(manifest: Manifest, chunks: Map<Hash, ChunkLocation
 }
 
 /**
- * Returns a predicate: whether a path in the job's directory is, or contains, an uploaded file or
- * link.
+ * Returns a predicate: whether a path in the job's directory is, or contains, an uploaded file, a
+ * link, or an entry of the data list.
  */
-export function sentPaths({ files, directories, links = [] }: Manifest): (path: string) => boolean {
-  const linked = new Set(links.map(({ path }) => path))
+export function sentPaths({ files, directories, links = [] }: Manifest, entries: readonly DataEntry[] = []): (path: string) => boolean {
+  const remote = entries.filter(({ kind }) => kind !== 'local')
+  const linked = new Set([...links, ...remote].map(({ path }) => path))
   const all = withDirectoriesAbove([...files.map(({ path }) => path), ...directories, ...linked])
   return (path) => all.has(path || '.') || isBelowLink(path, linked)
 }
 
 /** Returns the path of an input within the job's directory, or '' for the directory itself. */
-function nameOf(input: PlacedInput): string {
+export function nameOf(input: PlacedInput): string {
   if (input.name !== undefined) {
     const name = normalize(input.name).replace(/\/+$/, '')
     return name === '.' ? '' : name
@@ -163,15 +191,18 @@ function nameOf(input: PlacedInput): string {
   return isAbsolute(plain) || plain.startsWith('..') ? basename(plain) : plain
 }
 
-/** Throws if the command is a program in the current directory that is not among the inputs. */
+/**
+ * Throws if the command is a program in the current directory that is not among the inputs.
+ *
+ * @param names the paths of all inputs in the job's directory
+ */
 export async function requireProgram(
   program: string,
   cwd: string,
-  inputs: readonly PlacedInput[],
+  names: readonly string[],
 ): Promise<void> {
   const path = normalize(program)
   if (!program.includes('/') || isAbsolute(path) || path.startsWith('..')) return
-  const names = inputs.map(nameOf)
   if (names.some((name) => name === '' || name === path || path.startsWith(`${name}/`))) return
   if (!(await stat(resolve(cwd, path)).catch(() => undefined))?.isFile()) return
   throw usageFailure(

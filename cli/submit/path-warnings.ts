@@ -26,6 +26,8 @@ export interface JobFiles {
   readonly root?: string
   /** Whether the job runs only at this site, where local paths may exist. */
   readonly staysHome: boolean
+  /** Whether the job runs in an image, which provides its software and its absolute paths. */
+  readonly hasImage?: boolean
   /** Whether this file, or anything in this directory, is transferred with the job. */
   isSent(path: string): boolean
 }

@@ -1,12 +1,13 @@
-// Builds the parts of a job that determine its price from a command line. Only the script is read;
-// input files are not.
+// Builds the parts of a job that determine its price from a command line. Sources are pinned, but
+// local input files are not read.
 
 import { toHex } from '../../protocol/base/crypto.ts'
 import type { Context } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
 import { openUser } from '../base/user-key.ts'
 import { constraintsOf } from './constraints.ts'
-import { sizeOfInputs } from './inputs.ts'
+import { measureInputTree } from './data/input-tree.ts'
+import { resolveWorkInputs } from './data/job-inputs.ts'
 import { jobDocument } from './job-request.ts'
 import {
   checkExpressions,
@@ -28,19 +29,20 @@ export async function quotedJob(context: Context): Promise<QuotedJob> {
   const work = await readWork(context).catch((error: unknown) => {
     throw error instanceof ScriptRefused ? usageFailure(refusedText(error)) : error
   })
-  const { merged, commandLine } = mergedOptions(context, work.directives)
-  await checkExpressions(merged)
-  const from = commandLine.inputs ? terminal.cwd : work.scriptDirectory
+  const layers = mergedOptions(context, work.directives)
+  await checkExpressions(layers.merged)
+  const inputs = await resolveWorkInputs(context, work, layers)
+  inputs.data?.localImage?.close()
+  const merged = inputs.options
+  const { sizeBytes, data } = await measureInputTree(inputs)
   const user = openUser(terminal)
   const draft = jobDocument({
     options: merged,
     fallbackName: work.fallbackName,
     script: carriedScript({ text: work.script, isUtf8: work.isUtf8 }),
     args: work.args,
-    inputs: {
-      treeHash: '',
-      sizeBytes: await sizeOfInputs((merged.inputs ?? []).map((input) => ({ ...input, from }))),
-    },
+    inputs: { treeHash: '', sizeBytes },
+ data,
     user: { name: user.name, publicKeyHex: toHex(user.signer.key.publicKey) },
     nonce: '00'.repeat(16),
     env: terminal.env,

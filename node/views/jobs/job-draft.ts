@@ -22,10 +22,12 @@ import {
   type ResolvedDependencies,
 } from '../../../protocol/scripts/job-document.ts'
 import { nextTime, type LocalTime } from '../../../protocol/scripts/options/begin-time.ts'
+import { hasDataSyntax } from '../../../protocol/scripts/options/data-options.ts'
 import {
   joinJobOptions,
   overrideJobOptions,
   type BeginOption,
+  type InputOption,
   type JobOptions,
 } from '../../../protocol/scripts/options/job-options.ts'
 import { readOwnOption } from '../../../protocol/scripts/options/native-options.ts'
@@ -94,7 +96,7 @@ export function readDraft(draft: Draft, context: DraftContext): DraftResponse {
     rows,
     wrong: optionErrors,
     notes,
-    inputs: merged.inputs ?? [],
+    inputs: merged.inputs?.filter((input) => !isDataInput(input)) ?? [],
     asks,
     ...(dialect && { dialect }),
   }
@@ -147,6 +149,10 @@ function jobOf(
   context: DraftContext,
   { directives, merged }: { readonly directives: Directives; readonly merged: JobOptions },
 ): Outcome<DraftJob, string> {
+  const unsupported = dataOptionOf(merged)
+  if (unsupported !== undefined) {
+ return refuse(`${unsupported} is not supported in the web console; submit this job with 'gridnode submit'`)
+}
   const own = splitWords(directives.switches.scriptArguments ?? '', { comments: false })
   const typed = splitWords(draft.args, { comments: false })
   if (!own || !typed) return refuse("the script's arguments contain an unterminated quote")
@@ -183,6 +189,18 @@ function jobOf(
       ...(startBy && { start_by_ms: startBy }),
     },
   })
+}
+
+/** Returns an option that only the command line can resolve, with the user's files and keys. */
+function dataOptionOf({ inputs, each, image, outTo }: JobOptions): string | undefined {
+  const input = inputs?.find(isDataInput)
+  if (input) return `--in ${input.path}${input.name === undefined ? '' : `=${input.name}`}`
+  if (image !== undefined) return `--image ${image}`
+  return each === undefined ? outTo && '--out-to' : '--each'
+}
+
+function isDataInput(input: InputOption): boolean {
+  return input.source !== undefined || hasDataSyntax(input)
 }
 
 function timeOf(time: BeginOption, now: LocalTime): ParsedLocalTime {

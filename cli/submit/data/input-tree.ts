@@ -1,0 +1,67 @@
+// Builds the input tree of a job: its local files and, if it has data, the data list and the local
+// image below `.gridnode-data/` [DATA-2].
+
+import { sha256Hex } from '../../../protocol/base/crypto.ts'
+import type { Hash } from '../../../protocol/base/ids.ts'
+import { limits } from '../../../protocol/base/limits.ts'
+import { dataListPath, localImagePath } from '../../../protocol/rules/jobs/data/data-list.ts'
+import type { JobData } from '../../../protocol/rules/jobs/data/job-data.ts'
+import type { Manifest } from '../../../protocol/rules/jobs/manifest.ts'
+import type { Context } from '../../base/command.ts'
+import type { LiveLine } from '../../base/progress.ts'
+import { findInputs, hashInputs, packSnapshot, takeSnapshot, totalBytes, type ChunkLocation, type Snapshot } from '../inputs.ts'
+import { checkSpoolLimit } from '../spool-limit.ts'
+import { summarizeData, type ResolvedData } from './data-summary.ts'
+import type { JobInputs } from './job-inputs.ts'
+
+export interface InputTree extends Snapshot {
+  readonly data?: JobData
+}
+
+/** Reads and hashes all local inputs, without uploading them. */
+export async function readInputTree(
+  context: Context,
+  { local, data }: JobInputs,
+  line: LiveLine,
+): Promise<InputTree> {
+  if (!data) return takeSnapshot(local, line, (size) => checkSpoolLimit(context, size))
+  const found = await findInputs(local)
+  await checkSpoolLimit(context, totalBytes(found.files) + (data.localImage?.sizeBytes ?? 0))
+  const chunks = new Map<Hash, ChunkLocation>()
+  const manifest = { ...found, files: await hashInputs(found.files, chunks, line) }
+  return packWithData(data, { manifest, chunks }, line)
+}
+
+/** Returns the sizes that the tree would have, without reading the files. */
+export async function measureInputTree({ local, data }: JobInputs): Promise<Pick<InputTree, 'sizeBytes' | 'data'>> {
+  const found = await findInputs(local)
+  const sizeBytes = totalBytes(found.files)
+  if (!data) return { sizeBytes }
+  const { listBytes, key } = summarizeData(data, found)
+  return { sizeBytes: sizeBytes + listBytes.length + (data.localImage?.sizeBytes ?? 0), data: key }
+}
+
+/** Adds the list and the image to files that are already hashed, and their chunks to `chunks`. */
+export async function packWithData(
+  data: ResolvedData,
+  { manifest, chunks }: { readonly manifest: Manifest; readonly chunks: Map<Hash, ChunkLocation> },
+  line: LiveLine,
+): Promise<InputTree> {
+  const { listBytes, key } = summarizeData(data, manifest)
+  const listChunks: Hash[] = []
+  for (let at = 0; at < listBytes.length; at += limits.chunkBytes) {
+    const content = listBytes.subarray(at, at + limits.chunkBytes)
+    listChunks.push(sha256Hex(content))
+    chunks.set(listChunks.at(-1)!, { kind: 'memory', content })
+  }
+  const list = { path: dataListPath, sizeBytes: listBytes.length, chunks: listChunks }
+  const images = (data.localImage ? [data.localImage] : []).map(({ source, sizeBytes }) => ({
+    source,
+    path: localImagePath,
+    sizeBytes,
+    executable: 0 as const,
+  }))
+  const added = [{ ...list, executable: 0 as const }, ...(await hashInputs(images, chunks, line))]
+  const snapshot = packSnapshot({ ...manifest, files: [...manifest.files, ...added] }, chunks)
+  return { ...snapshot, files: snapshot.files - 1, data: key }
+}

@@ -1,0 +1,67 @@
+// Separates a job's ordinary input files from the options that require a data list. The code that
+// resolves those options is loaded only for jobs that use them.
+
+import { resolve } from 'node:path'
+import type { OptionLayers } from '../../../protocol/scripts/explain-rows.ts'
+import { hasDataSyntax } from '../../../protocol/scripts/options/data-options.ts'
+import type { InputOption, JobOptions } from '../../../protocol/scripts/options/job-options.ts'
+import type { Context } from '../../base/command.ts'
+import { printable } from '../../base/output.ts'
+import { nameOf, type PlacedInput } from '../inputs.ts'
+import type { Work } from '../job-script.ts'
+import { statusOf } from '../path-warnings.ts'
+import type { ResolvedData } from './data-summary.ts'
+import type { DataRequest } from './resolve-data.ts'
+
+export interface JobInputs {
+  /** The options, with the array that `--each` defines. */
+  readonly options: JobOptions
+  /** All local inputs, including those of single tasks. */
+  readonly local: readonly PlacedInput[]
+  readonly data?: ResolvedData
+}
+
+/** Resolves the inputs for `submit`, `quote` and `explain`. */
+export function resolveWorkInputs(
+  context: Context,
+  { script, scriptDirectory, directives }: Work,
+  { merged, commandLine }: OptionLayers,
+): Promise<JobInputs> {
+  // As in Slurm, a path in an #SBATCH line is relative to the current directory.
+  const directoryOf: DataRequest['directoryOf'] = (option) =>
+    commandLine[option] !== undefined || directives.written[option]?.startsWith('#SBATCH')
+      ? context.terminal.cwd
+      : scriptDirectory
+  return resolveInputs(context, { options: merged, script, directoryOf })
+}
+
+/** Returns the paths of all inputs in the job's directory. */
+export function inputNames({ local, data }: JobInputs): string[] {
+  return [...local.map(nameOf), ...(data?.list.entries.map(({ path }) => path) ?? [])]
+}
+
+/** If the result has a local image, the caller closes it. */
+export async function resolveInputs(
+  { terminal }: Context,
+  request: Omit<DataRequest, 'inputs'>,
+): Promise<JobInputs> {
+  const { options } = request
+  const from = request.directoryOf('inputs')
+  const isOrdinary = (input: InputOption): boolean =>
+    !input.source &&
+    (!hasDataSyntax(input) ||
+      (statusOf(resolve(from, input.path)) !== undefined && !input.name?.endsWith(',readonly')))
+  const { ordinary = [], inputs = [] } = Object.groupBy(options.inputs ?? [], (input) =>
+    isOrdinary(input) ? 'ordinary' : 'inputs',
+  )
+  const local = ordinary.map((input): PlacedInput => ({ ...input, from }))
+  const { each, image, outTo } = options
+  if (inputs.length === 0 && each === undefined && image === undefined && !outTo) {
+    return { options, local }
+  }
+  const { resolveData } = await import('./resolve-data.ts')
+  const data = await resolveData(terminal, { ...request, inputs })
+  for (const text of data.notes) await terminal.err.write(`${printable(text)}\n`)
+  const array = data.list.each && { tasks: [[0, data.list.each.length - 1] as const], atOnce: 0 }
+  return { options: { ...options, ...(array && { array }) }, local: [...local, ...data.local], data }
+}

@@ -1,0 +1,321 @@
+// Resolves `--in URL`, `--in data:`, `{task}`, `--each`, `--image` and `--out-to` with the user's
+// own access rights, so that most errors are reported before a job exists.
+
+import { setMaxListeners } from 'node:events'
+import { basename, isAbsolute, normalize, resolve } from 'node:path'
+import { openHttpClient } from '../../../node/data/client.ts'
+import { DataError, type HttpClient } from '../../../node/data/interface.ts'
+import { resolveImage } from '../../../node/data/registry.ts'
+import { rangesValues } from '../../../protocol/base/ranges.ts'
+import { isDataPath, type DataEntry, type Image } from '../../../protocol/rules/jobs/data/data-list.ts'
+import { pathErrorOf, pathErrorTexts } from '../../../protocol/rules/jobs/manifest.ts'
+import {
+  datasetPrefix,
+  hasQuery,
+  isS3Url,
+  readDataset,
+  splitReadOnly,
+  taskPlaceholder,
+  withoutQuery,
+  type DatasetReference,
+  type UrlOption,
+} from '../../../protocol/scripts/options/data-options.ts'
+import type { InputOption, JobOptions } from '../../../protocol/scripts/options/job-options.ts'
+import { failure, usageFailure } from '../../base/failure.ts'
+import { plural } from '../../base/output.ts'
+import { bar, liveLine } from '../../base/progress.ts'
+import type { Terminal } from '../../base/terminal.ts'
+import { nameOf, type PlacedInput } from '../inputs.ts'
+import { statusOf } from '../path-warnings.ts'
+import type { ResolvedData } from './data-summary.ts'
+import { localMatches, splitPattern } from './each.ts'
+import { openLocalImage } from './local-image.ts'
+import {
+  checkEntries,
+  resolveOutTo,
+  resolveS3Pattern,
+  resolveUrl,
+  type PlacedSource,
+  type Resolver,
+} from './remote-inputs.ts'
+
+export interface DataRequest {
+  readonly options: JobOptions
+  /** The inputs that are not ordinary files. */
+  readonly inputs: readonly InputOption[]
+  /** The script's text, which hosts can read. */
+  readonly script: string
+  /** Returns the directory to which the paths of an option are relative. */
+  directoryOf(option: 'inputs' | 'each' | 'image'): string
+}
+
+interface Resolving extends Resolver {
+  readonly request: DataRequest
+  readonly entries: DataEntry[]
+  readonly local: PlacedInput[]
+  readonly readOnly: string[]
+}
+
+const concurrentPins = 16
+
+/** @throws CommandFailure with the code `bad_source`, `bad_image`, `no_input` or `usage` */
+export async function resolveData(terminal: Terminal, request: DataRequest): Promise<ResolvedData> {
+  const { options } = request
+  checkOptions(options)
+  const [origins, abort] = [new Set<string>(), new AbortController()]
+ setMaxListeners(4 * concurrentPins, abort.signal)
+ const client = openHttpClient({ environment: terminal.env })
+  const state: Resolving = {
+    client: recordingOrigins(client, origins),
+    signal: abort.signal,
+    env: terminal.env,
+    line: liveLine(terminal.err, () => terminal.nowEpochMs()),
+    nowEpochMs: () => terminal.nowEpochMs(),
+    secrets: new Map(),
+    origins,
+    notes: new Set(queryWarnings(request)),
+    request,
+    entries: [],
+    local: [],
+    readOnly: [],
+  }
+  try {
+    const each = options.each === undefined ? undefined : await addEach(state, options.each)
+    const tasks = each?.map((_, task) => task) ?? (options.array && [...rangesValues(options.array.tasks)])
+    await addInputs(state, tasks)
+    // A GET of the output directory may be redirected to a login page, which the host does not need.
+    const outTo = options.outTo && (await resolveOutTo({ ...state, client }, options.outTo))
+    const { listed, ...image } = options.image === undefined ? {} : await imageOf(state, options.image)
+    return {
+      list: {
+        entries: state.entries,
+        ...(each && { each }),
+        ...(listed && { image: listed }),
+        ...(state.readOnly.length > 0 && { read_only: state.readOnly }),
+      },
+      local: state.local,
+      ...image,
+      outTo,
+      origins: [...origins],
+      secrets: [...state.secrets.values()],
+      notes: [...state.notes],
+    }
+  } catch (error) {
+    if (!(error instanceof DataError)) throw error
+    throw failure('bad_source', `${error.message}. Nothing was submitted.`)
+  } finally {
+    abort.abort()
+    client.close()
+    state.line.clear()
+  }
+}
+
+function checkOptions({ each, array, outTo, outputs, image, chunks = [] }: JobOptions): void {
+  if (each !== undefined && array) {
+    throw usageFailure('--each and --array are mutually exclusive: --each creates one task per match')
+  }
+  if (outTo && !outputs) {
+    throw usageFailure('--out-to requires --out, which selects the files to upload')
+  }
+  if (image !== undefined && chunks.reduce((sum, { nodes }) => sum + nodes, 0) > 1) {
+    throw usageFailure('--image is not supported for a task on several nodes')
+  }
+}
+
+/** The host must allow every origin that a request passes through [DATA-7]. */
+function recordingOrigins(client: HttpClient, origins: Set<string>): HttpClient {
+  return {
+    async request(request) {
+      const response = await client.request(request)
+      for (const origin of response.origins) origins.add(origin)
+      return response
+    },
+    close: () => client.close(),
+  }
+}
+
+function queryWarnings({ options, script }: DataRequest): string[] {
+  return [options.outTo, ...(options.inputs ?? []).map(({ source }) => source)].flatMap((option) => {
+    if (!option || !hasQuery(option.url)) return []
+    if (!script.includes(option.url.slice(option.url.indexOf('?')))) return []
+    return (
+      `warning: the query of ${withoutQuery(option.url)} is part of the script, which the sites ` +
+      'store and tasks can read; if it is a secret, specify the URL on the command line'
+    )
+  })
+}
+
+/** Returns the value of GRIDNODE_INPUT for each task. */
+async function addEach(state: Resolving, option: string): Promise<string[]> {
+  const { text, isReadOnly } = splitReadOnly(option)
+  let paths: string[]
+  if (isS3Url(text)) {
+    const matches = await resolveS3Pattern(state, text)
+    matches.forEach(({ sources }, task) => addSources(state, sources, task))
+    paths = matches.map(({ path }) => path)
+  } else {
+    const from = state.request.directoryOf('each')
+    const { base, rest } = splitPattern(text)
+    paths = localMatches(resolve(from, base), rest).map((match, task) => {
+      const input = { path: base + match, from, ...(isOutside(base) && { name: match }) }
+      return addLocal(state, input, { task, isReadOnly })
+    })
+  }
+  if (paths.length === 0) throw failure('no_input', `--each: nothing matches ${text}`)
+  return paths
+}
+
+/** One input of one task, or of all tasks if `task` is undefined. */
+interface Expanded extends InputOption {
+  readonly task: number | undefined
+  readonly isReadOnly: boolean
+}
+
+async function addInputs(state: Resolving, tasks: readonly number[] | undefined): Promise<void> {
+  const from = state.request.directoryOf('inputs')
+  let count = state.entries.length
+  const expanded = state.request.inputs.flatMap((input) => {
+    const all = expand(input, tasks)
+    checkEntries((count += all.length))
+    return all
+  })
+  const missing: Expanded[] = []
+  const remote: Expanded[] = []
+  for (const input of expanded) {
+    const { path, name, task } = input
+    if (input.source) remote.push(input)
+    else if (path.startsWith(datasetPrefix) && !statusOf(resolve(from, path))) {
+      const dataset = datasetOf('--in', path)
+      const placed = checkedName(name ?? (basename(dataset.subpath) || dataset.name), path)
+      state.entries.push({ kind: 'dataset', path: placed, ...dataset, ...(task !== undefined && { task }) })
+    } else if (task !== undefined && !statusOf(resolve(from, path))) missing.push(input)
+    else addLocal(state, { path, from, ...(name !== undefined && { name }) }, input)
+  }
+  requireNone(missing)
+  const pinned = await pinAll(state, remote)
+  requireNone(remote.filter((_, at) => !pinned[at]))
+  remote.forEach(({ task }, at) => addSources(state, pinned[at]!, task))
+}
+
+function expand(input: InputOption, tasks: readonly number[] | undefined): Expanded[] {
+  const { source } = input
+  const { text, isReadOnly } = splitReadOnly(source ? '' : (input.name ?? input.path))
+  const plain = source ? input : { ...input, [input.name === undefined ? 'path' : 'name']: text }
+  const { path } = plain
+  if (!(source?.url ?? path).includes(taskPlaceholder)) return [{ ...plain, task: undefined, isReadOnly }]
+  if (!tasks) {
+    throw usageFailure(`--in ${path}: ${taskPlaceholder} requires an array; add --array or --each`)
+  }
+  const name = source || path.startsWith(datasetPrefix) ? plain.name : localName(plain)
+  return tasks.map((task) => {
+    const fill = (one: string): string => one.replaceAll(taskPlaceholder, String(task))
+    const url: UrlOption | undefined = source && {
+      ...source,
+      url: fill(source.url),
+      ...(source.name !== undefined && { name: fill(source.name) }),
+    }
+    const named = name === undefined ? {} : { name: fill(name) }
+    return { path: fill(path), ...named, ...(url && { source: url }), task, isReadOnly }
+  })
+}
+
+/** The local inputs of all tasks are in one tree, so their names must differ. */
+function localName({ path, name }: InputOption): string | undefined {
+  if (name === undefined) {
+    const start = path.lastIndexOf('/', path.indexOf(taskPlaceholder)) + 1
+    return isOutside(path) ? path.slice(start) : undefined
+  }
+  if (name.includes(taskPlaceholder)) return name
+  throw usageFailure(`--in ${path}=${name}: the name must also contain ${taskPlaceholder}`)
+}
+
+function isOutside(path: string): boolean {
+  return isAbsolute(path) || normalize(path).startsWith('..')
+}
+
+/** Returns the sources of each input, or undefined for a task's input that does not exist. */
+async function pinAll(
+  state: Resolving,
+  inputs: readonly Expanded[],
+): Promise<(PlacedSource[] | undefined)[]> {
+  const pinned: (PlacedSource[] | undefined)[] = inputs.map(() => undefined)
+  let [next, done] = [0, 0]
+  const worker = async (): Promise<void> => {
+    for (let at = next++; at < inputs.length && !state.signal.aborted; at = next++) {
+      const { source, task } = inputs[at]!
+      state.line.show(`checking sources  ${bar(done, inputs.length, 26)}  ${done} of ${inputs.length}`)
+      pinned[at] = await resolveUrl(state, source!).catch((error: unknown) => {
+        if (task !== undefined && error instanceof DataError && error.code === 'gone') return undefined
+        throw error
+      })
+      done++
+    }
+  }
+  await Promise.all(Array.from({ length: concurrentPins }, worker))
+  return pinned
+}
+
+function requireNone(missing: readonly Expanded[]): void {
+  const [first] = missing
+  if (!first) return
+  const others = new Set(missing.map(({ task }) => task)).size - 1
+  const more = others > 0 ? ` (inputs of ${plural(others, 'more task')} are also missing)` : ''
+  throw failure('no_input', `task ${first.task} has no input ${first.path}${more}`)
+}
+
+function addLocal(
+  state: Resolving,
+  input: PlacedInput,
+  { task, isReadOnly }: Pick<Expanded, 'task' | 'isReadOnly'>,
+): string {
+  const path = checkedName(nameOf(input), input.path)
+  state.local.push({ ...input, mayRepeat: true })
+  if (task !== undefined) checkEntries(state.entries.push({ kind: 'local', path, task }))
+  if (isReadOnly) state.readOnly.push(path)
+  return path
+}
+
+function addSources(state: Resolving, sources: readonly PlacedSource[], task: number | undefined): void {
+  for (const source of sources) {
+    const path = checkedName(source.path, source.url)
+    const entry = { ...source, path, ...(task !== undefined && { task }) }
+    checkEntries(state.entries.push({ kind: 'source', ...entry }))
+  }
+}
+
+function checkedName(name: string, input: string): string {
+  const path = name.replace(/^(\.\/)+|\/$/g, '')
+  const error = pathErrorOf(path)
+  if (error === undefined && !isDataPath(path)) return path
+  const problem = error === undefined ? 'is reserved' : pathErrorTexts[error]
+  throw usageFailure(`input ${input} cannot be named '${name}' in the job's directory: the name ${problem}`)
+}
+
+function datasetOf(option: string, text: string): DatasetReference {
+  const read = readDataset(text)
+  if (read.ok) return read.value
+  throw usageFailure(`${option}: expected ${read.refusal}, got '${text}'`)
+}
+
+async function imageOf(
+  state: Resolving,
+  text: string,
+): Promise<Pick<ResolvedData, 'image' | 'localImage'> & { readonly listed?: Image }> {
+  if (text.startsWith('docker://')) {
+    state.line.show(`resolving ${text}`, true)
+    const { image, name, origins, secret, sizeBytes, notes } = await resolveImage(state, text)
+    for (const origin of origins) state.origins.add(origin)
+    for (const note of notes) state.notes.add(`note: ${note}`)
+    if (secret) state.secrets.set('registry', secret)
+    const archs = image.kind === 'registry' ? image.platforms.map(({ arch }) => arch) : []
+    return { listed: image, image: { name, archs, sizeBytes } }
+  }
+  const path = resolve(state.request.directoryOf('image'), text)
+  if (text.startsWith(datasetPrefix) && !statusOf(path)) {
+    const listed = { kind: 'dataset', ...datasetOf('--image', text) } as const
+    return { listed, image: { name: text, archs: [], sizeBytes: 0 } }
+  }
+  const localImage = await openLocalImage({ path, shown: text }, state.env, state.line)
+  const { format, offset, archs, sizeBytes } = localImage
+  return { listed: { kind: 'file', format, offset }, image: { name: text, archs, sizeBytes }, localImage }
+}
