@@ -3,11 +3,11 @@
 
 import type { SubmitResponse } from '../../node/http/api/jobs.ts'
 import { toHex } from '../../protocol/base/crypto.ts'
+import { rangesSize } from '../../protocol/base/ranges.ts'
 import { unshape } from '../../protocol/base/shape.ts'
 import { formatBytes, formatCredits } from '../../protocol/base/units.ts'
 import { ceilingsText, type Constraints } from '../../protocol/rules/jobs/constraints.ts'
 import { signJob, type JobDocument } from '../../protocol/rules/jobs/job.ts'
-import { rangesSize } from '../../protocol/base/ranges.ts'
 import { sizeOf } from '../../protocol/rules/jobs/manifest.ts'
 import type { Directives } from '../../protocol/scripts/directives.ts'
 import type { JobRequest } from '../../protocol/scripts/job-document.ts'
@@ -268,9 +268,9 @@ export const submit: Command = {
       'submit an array of 100 tasks and wait for it',
     ],
     [
- "gridnode submit --image docker://python:3.13 --each 's3://lab/run7/*.csv' fit.sh",
- 'run one task per object, in a container',
- ],
+      "gridnode submit --image docker://python:3.13 --each 's3://lab/run7/*.csv' fit.sh",
+      'run one task per object, in a container',
+    ],
     ['gridnode submit --cores 4 --require \'os == "linux"\' -- make -j4', 'submit a command'],
     [
       'gridnode submit --fetch results job.sh',
@@ -354,7 +354,14 @@ async function runSubmit(context: Context): Promise<number> {
   const { note, sid } = signJob(document, user.signer)
   const signed = choice ? { ...constraints, ...choice.change } : constraints
   const isSilent = json || args.flag('quiet')
-  const response = await postJob(context, { note, sid, user, constraints: signed, isSilent, ...(data && { secrets: data.secrets }) })
+  const response = await postJob(context, {
+    note,
+    sid,
+    user,
+    constraints: signed,
+    isSilent,
+    secrets: data?.secrets,
+  })
   // The summary shows the budget, a chosen plan replaces it, and postJob has its own note.
   const redundant = [
     ...(isSilent ? [] : ['budget_raised', 'no_notifications']),

@@ -100,7 +100,11 @@ export async function takeSnapshot(
 /** Lists the files of the inputs without reading them. */
 export async function findInputs(inputs: readonly PlacedInput[]): Promise<Found> {
   const found: Found = { files: [], directories: [], links: [] }
-  const sources = new Map(inputs.filter((input) => !input.mayRepeat).map((input) => [nameOf(input), resolve(input.from, input.path)]))
+  const sources = new Map(
+    inputs
+      .filter((input) => !input.mayRepeat)
+      .map((input) => [nameOf(input), resolve(input.from, input.path)]),
+  )
   for (const input of inputs) {
     if (input.mayRepeat && isIncluded(input, sources)) continue
     await findInput(input, found)
@@ -114,7 +118,9 @@ function isIncluded(input: PlacedInput, sources: ReadonlyMap<string, string>): b
   const names = nameOf(input).split('/')
   return [...names, ''].some((_, count) => {
     const above = sources.get(names.slice(0, count).join('/'))
-    return above !== undefined && join(above, ...names.slice(count)) === resolve(input.from, input.path)
+    return (
+      above !== undefined && join(above, ...names.slice(count)) === resolve(input.from, input.path)
+    )
   })
 }
 
@@ -173,7 +179,10 @@ export function packSnapshot(manifest: Manifest, chunks: Map<Hash, ChunkLocation
  * Returns a predicate: whether a path in the job's directory is, or contains, an uploaded file, a
  * link, or an entry of the data list.
  */
-export function sentPaths({ files, directories, links = [] }: Manifest, entries: readonly DataEntry[] = []): (path: string) => boolean {
+export function sentPaths(
+  { files, directories, links = [] }: Manifest,
+  entries: readonly DataEntry[] = [],
+): (path: string) => boolean {
   const remote = entries.filter(({ kind }) => kind !== 'local')
   const linked = new Set([...links, ...remote].map(({ path }) => path))
   const all = withDirectoriesAbove([...files.map(({ path }) => path), ...directories, ...linked])

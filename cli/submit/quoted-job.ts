@@ -42,7 +42,7 @@ export async function quotedJob(context: Context): Promise<QuotedJob> {
     script: carriedScript({ text: work.script, isUtf8: work.isUtf8 }),
     args: work.args,
     inputs: { treeHash: '', sizeBytes },
- data,
+    data,
     user: { name: user.name, publicKeyHex: toHex(user.signer.key.publicKey) },
     nonce: '00'.repeat(16),
     env: terminal.env,

@@ -147,9 +147,9 @@ function addFiles(merged: JobOptions, add: Add): void {
   const { inputs, outputs, environment, wholeEnvironment } = merged
   if (inputs) {
     const parts = inputs.map(({ path, name, source }) => {
- if (source) return urlText(source)
- return name === undefined ? path : `${path}=${name}`
-})
+      if (source) return urlText(source)
+      return name === undefined ? path : `${path}=${name}`
+    })
     add('in', parts.join(', '), 'inputs')
   }
   if (outputs) add('out', outputs.join(', '), 'outputs')

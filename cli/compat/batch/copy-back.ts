@@ -121,7 +121,8 @@ async function copyTaskBack(context: Context, one: Task): Promise<Messages> {
   for (const { path } of [...tree.files, ...(tree.links ?? [])]) requirePath(path)
   for (const path of tree.directories) requirePath(path)
   await writeStreams(context, one, tree)
-  const sent = tree.given ?? one.sent
+  const given = tree.given ?? one.sent
+  const sent = one.record.hasPartialResults ? returnedPart(given, tree) : given
   const { unreturned } = tree
   const notes = [
     ...(unreturned?.overflow ? [overflowText(unreturned.overflow)] : []),
@@ -139,6 +140,16 @@ async function copyTaskBack(context: Context, one: Task): Promise<Messages> {
   const merge = { context, share, job: row.job, task, sent, crowded, notes, conflicts: [] }
   await mergeResults(merge, { ...tree, files })
   return merge
+}
+
+function returnedPart(sent: TreeListing, tree: ResultTree): TreeListing {
+  const paths = new Set([...tree.files, ...(tree.links ?? [])].map(({ path }) => path))
+  const directories = new Set(tree.directories)
+  return {
+    files: sent.files.filter(([path]) => paths.has(path)),
+    directories: sent.directories.filter((path) => directories.has(path)),
+    links: sent.links?.filter(({ path }) => paths.has(path)) ?? [],
+  }
 }
 
 function requirePath(path: string): void {

@@ -102,7 +102,7 @@ export function defaultOptions(env: Readonly<Record<string, string | undefined>>
   for (let at = 0; at < words.length; at++) {
     const match = /^--([a-z-]+)(?:=(.*))?$/.exec(words[at]!)
     const name = match?.[1] ?? ''
-    if (!isJobOptionName(name) || name === 'in' || name === 'out') {
+    if (!isJobOptionName(name) || ['in', 'out', 'each', 'out-to'].includes(name)) {
       throw usageFailure(
         `GRIDNODE_BATCH_OPTIONS: expected an option of gridnode submit such as ` +
           `--walltime=24h, got '${words[at]}'`,

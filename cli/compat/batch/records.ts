@@ -51,7 +51,13 @@ export interface JobRecord {
   }
   /** The job's dependencies. Their files are copied back first. */
   readonly after?: readonly string[]
-  /** The tasks that have been copied back. */ readonly brought: readonly number[]
+  /**
+   * A task may not get or return all files of the directory, so a file that is missing from its
+   * results is not deleted.
+   */
+  readonly hasPartialResults?: true
+  /** The tasks that have been copied back. */
+  readonly brought: readonly number[]
   /** The copy-back is complete: all files have arrived, or no more will. */
   readonly whole: boolean
 }

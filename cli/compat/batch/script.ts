@@ -306,7 +306,7 @@ function streamsOf(
   options: JobOptions,
   { name, directory }: { readonly name: string; readonly directory: string },
 ): JobRecord['streams'] {
-  const defaults = conventions.defaultStreams(name, options.array !== undefined)
+  const defaults = conventions.defaultStreams(name, (options.array ?? options.each) !== undefined)
   const placed = (path: string | undefined, fallback: string): string => {
     if (path === undefined || path === '') return fallback
     const at = resolve(directory, path.replace(/^[A-Za-z0-9.-]*:(?=\/)/, ''))

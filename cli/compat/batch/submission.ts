@@ -6,7 +6,6 @@ import { isAbsolute, join, relative } from 'node:path'
 import { toHex } from '../../../protocol/base/crypto.ts'
 import { decimalOf } from '../../../protocol/base/decimal-id.ts'
 import { jobIdOf, signJob, type JobDocument } from '../../../protocol/rules/jobs/job.ts'
-import type { Manifest } from '../../../protocol/rules/jobs/manifest.ts'
 import { withShortId } from '../../../protocol/rules/jobs/short-id.ts'
 import {
   overrideJobOptions,
@@ -18,7 +17,7 @@ import { CommandFailure } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
 import { freshNonce, openUser } from '../../base/user-key.ts'
 import { constraintsOf, postJob } from '../../submit/constraints.ts'
-import { packSnapshot, sentPaths } from '../../submit/inputs.ts'
+import { resolveInputs, type JobInputs } from '../../submit/data/job-inputs.ts'
 import { jobDocument } from '../../submit/job-request.ts'
 import { pathWarnings } from '../../submit/path-warnings.ts'
 import { preflight, printNotes } from '../../submit/preflight.ts'
@@ -27,12 +26,13 @@ import { siteDefaults } from '../../submit/site-defaults.ts'
 import { beginEpochMs, resolveDependencies } from '../../submit/start-conditions.ts'
 import { uploadSnapshot } from '../../submit/upload.ts'
 import { reportVariables } from '../../submit/variables.ts'
+import { readBatchInputs } from './batch-inputs.ts'
 import { helperMayRun, startHelper } from './copy-back-helper.ts'
 import { defaultOptions } from './defaults.ts'
 import { readId } from './job-ids.ts'
 import { openRecords, type Dialect, type JobRecord } from './records.ts'
 import { listingOf, startDelayMs } from './rescan.ts'
-import { listShare, openShare, type OmittedPath } from './share.ts'
+import { openShare, type OmittedPath } from './share.ts'
 import { variableOptions } from './variables.ts'
 
 export interface BatchJob {
@@ -69,9 +69,23 @@ const leftShown = 10
 const noLine = { show: () => undefined, print: () => undefined, clear: () => undefined }
 
 export async function submitBatch(context: Context, batch: BatchJob): Promise<Submitted> {
+  const weaker = overrideJobOptions(siteDefaults(context.directory), defaultOptions(context.terminal.env))
+  const inputs = await resolveInputs(context, {
+    options: overrideJobOptions(weaker, batch.options),
+    script: batch.script,
+    directoryOf: () => realpathSync(batch.directory),
+  })
+  try {
+    return await submitWithRetries(context, batch, inputs)
+  } finally {
+    inputs.data?.localImage?.close()
+  }
+}
+
+async function submitWithRetries(context: Context, batch: BatchJob, inputs: JobInputs): Promise<Submitted> {
   for (let tries = 1; ; tries++) {
     try {
-      return await submitOnce(context, batch)
+      return await submitOnce(context, batch, inputs)
     } catch (error) {
       const again =
         error instanceof CommandFailure &&
@@ -83,19 +97,21 @@ export async function submitBatch(context: Context, batch: BatchJob): Promise<Su
   }
 }
 
-async function submitOnce(context: Context, batch: BatchJob): Promise<Submitted> {
+async function submitOnce(context: Context, batch: BatchJob, inputs: JobInputs): Promise<Submitted> {
   const { terminal } = context
   const share = await openShare(batch.directory, terminal, batch.script)
   const directory = realpathSync(batch.directory)
-  const { manifest, chunks, left } = await listShare(share, terminal)
-  const snapshot = packSnapshot(manifest, chunks)
+  const { data } = inputs
+  const { snapshot, manifest, left, isSent } = await readBatchInputs(context, share, { directory, inputs })
   const client = context.client()
   await uploadSnapshot(snapshot, client, noLine)
   const user = openUser(terminal)
   const weaker = overrideJobOptions(siteDefaults(context.directory), defaultOptions(terminal.env))
   const options = overrideJobOptions(weaker, {
     ...batch.options,
-    outputs: ['**'],
+    ...(inputs.options.array && { array: inputs.options.array }),
+    // With --out-to, the host uploads whatever the patterns match.
+    outputs: data?.outTo ? inputs.options.outputs!.map((one) => join(relative(share.root, directory), one)) : ['**'],
     ...streamOptions(batch.streams, relative(share.root, directory)),
     ...variableOptions(batch, { directory, env: terminal.env }),
   })
@@ -107,14 +123,16 @@ async function submitOnce(context: Context, batch: BatchJob): Promise<Submitted>
   const now = terminal.nowEpochMs()
   const constraints = constraintsOf(options, now)
   const begins = beginEpochMs(options.begin, now) ?? 0
-  // A command that blocks on the job writes no further files, so no rescan is needed.
-  const isLate = !batch.waits && helperMayRun(terminal)
+  // A command that blocks on the job writes no further files, so no rescan is needed. The tree of
+  // a job with data is fixed, because its signed sizes describe it.
+  const isLate = !batch.waits && !data && helperMayRun(terminal)
   const draft = jobDocument({
     options,
     fallbackName: batch.fallbackName,
     script: placedScript(batch, { root: share.root, directory }),
     args: batch.args,
     inputs: snapshot,
+    data: snapshot.data,
     user: { name: user.name, publicKeyHex: toHex(user.signer.key.publicKey) },
     nonce: freshNonce(),
     env: terminal.env,
@@ -129,6 +147,7 @@ async function submitOnce(context: Context, batch: BatchJob): Promise<Submitted>
       ? (withShortId(drawn) ?? (await warnOfLongId(context, drawn)))
       : drawn
   const { note, sid } = signJob(document, user.signer)
+  const isPartial = data !== undefined && (data.local.length > 0 || data.outTo !== undefined)
   const record: JobRecord = {
     job: jobIdOf(sid),
     node: context.directory,
@@ -140,6 +159,7 @@ async function submitOnce(context: Context, batch: BatchJob): Promise<Submitted>
     command: batch.command,
     streams: batch.streams,
     ...(after.length > 0 && { after: after.map(({ job }) => job) }),
+    ...(isPartial && { hasPartialResults: true }),
     brought: [],
     whole: false,
   }
@@ -156,9 +176,9 @@ async function submitOnce(context: Context, batch: BatchJob): Promise<Submitted>
     })
   }
   try {
-    const { job } = await postJob(context, { note, sid, user, constraints, isSilent: true })
+    const { job } = await postJob(context, { note, sid, user, constraints, secrets: data?.secrets, isSilent: true })
     await reportOmitted(context, left)
-    await warnOfPaths(context, { batch, options, root: share.root, directory, manifest })
+    await warnOfPaths(context, { batch, options, root: share.root, directory, isSent })
     await reportVariables(terminal, options, { root: share.root })
     await printNotes(context, notes, 'gridnode')
     startHelper(context)
@@ -191,23 +211,23 @@ async function warnOfPaths(
     options,
     root,
     directory,
-    manifest,
+    isSent,
   }: {
     readonly batch: BatchJob
     readonly options: JobOptions
-    readonly manifest: Manifest
+    readonly isSent: (path: string) => boolean
     readonly root: string
     readonly directory: string
   },
 ): Promise<void> {
-  const sent = sentPaths(manifest)
   const warnings = pathWarnings({
     script: batch.script,
     root,
     directory,
     env: terminal.env,
     staysHome: options.place === 'home',
-    isSent: (path) => sent(relative(root, path)),
+    hasImage: options.image !== undefined,
+    isSent: (path) => isSent(relative(root, path)),
   })
   for (const text of warnings) await terminal.err.write(`gridnode: warning: ${printable(text)}\n`)
 }

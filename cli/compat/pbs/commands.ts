@@ -34,7 +34,7 @@ export function qsubOf(flavor: PbsFlavor) {
     const { job, directives } = await readBatchScript(context, flavor, args)
     const { site } = await context.client().get<NodeInfo>('/v1/info')
     const { id } = await submitBatch(context, job)
-    const array = directives.options.array === undefined ? '' : '[]'
+    const array = (directives.options.array ?? directives.options.each) === undefined ? '' : '[]'
     if (!directives.switches.quiet) await context.terminal.out.write(`${id}${array}.${site}\n`)
     return directives.switches.wait ? waitForJob(context, id) : exitCodes.done
   }

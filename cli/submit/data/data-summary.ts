@@ -12,7 +12,11 @@ import {
   type DataEntry,
   type DataList,
 } from '../../../protocol/rules/jobs/data/data-list.ts'
-import { datasetsMax, originsMax, type JobData } from '../../../protocol/rules/jobs/data/job-data.ts'
+import {
+  datasetsMax,
+  originsMax,
+  type JobData,
+} from '../../../protocol/rules/jobs/data/job-data.ts'
 import type { Secret } from '../../../protocol/rules/jobs/data/secrets.ts'
 import { failure, usageFailure } from '../../base/failure.ts'
 import { plural, printable } from '../../base/output.ts'
@@ -84,7 +88,7 @@ export function summarizeData(data: ResolvedData, tree: LocalTree): DataSummary 
   const key: JobData = {
     list: sha256Hex(listBytes),
     common_bytes: commonBytes,
-    task_bytes_max: bytes.values().reduce((max, one) => Math.max(max, one), 0),
+    task_bytes_max: [...bytes.values()].reduce((max, one) => Math.max(max, one), 0),
     source_bytes: sourceBytes,
     origins: origins.toSorted(),
     datasets: [...datasets].toSorted(),
@@ -133,7 +137,10 @@ export function ownerLookup(entries: readonly DataEntry[]): OwnerLookup {
 }
 
 /** Returns the path or its nearest ancestor that is in `paths`. */
-export function selfOrAbove(path: string, paths: { has(path: string): boolean }): string | undefined {
+export function selfOrAbove(
+  path: string,
+  paths: { has(path: string): boolean },
+): string | undefined {
   for (let end = path.length; end > 0; end = path.lastIndexOf('/', end - 1)) {
     if (paths.has(path.slice(0, end))) return path.slice(0, end)
   }

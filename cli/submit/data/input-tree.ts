@@ -9,7 +9,15 @@ import type { JobData } from '../../../protocol/rules/jobs/data/job-data.ts'
 import type { Manifest } from '../../../protocol/rules/jobs/manifest.ts'
 import type { Context } from '../../base/command.ts'
 import type { LiveLine } from '../../base/progress.ts'
-import { findInputs, hashInputs, packSnapshot, takeSnapshot, totalBytes, type ChunkLocation, type Snapshot } from '../inputs.ts'
+import {
+  findInputs,
+  hashInputs,
+  packSnapshot,
+  takeSnapshot,
+  totalBytes,
+  type ChunkLocation,
+  type Snapshot,
+} from '../inputs.ts'
 import { checkSpoolLimit } from '../spool-limit.ts'
 import { summarizeData, type ResolvedData } from './data-summary.ts'
 import type { JobInputs } from './job-inputs.ts'
@@ -33,7 +41,10 @@ export async function readInputTree(
 }
 
 /** Returns the sizes that the tree would have, without reading the files. */
-export async function measureInputTree({ local, data }: JobInputs): Promise<Pick<InputTree, 'sizeBytes' | 'data'>> {
+export async function measureInputTree({
+  local,
+  data,
+}: JobInputs): Promise<Pick<InputTree, 'sizeBytes' | 'data'>> {
   const found = await findInputs(local)
   const sizeBytes = totalBytes(found.files)
   if (!data) return { sizeBytes }

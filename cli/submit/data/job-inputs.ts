@@ -63,5 +63,9 @@ export async function resolveInputs(
   const data = await resolveData(terminal, { ...request, inputs })
   for (const text of data.notes) await terminal.err.write(`${printable(text)}\n`)
   const array = data.list.each && { tasks: [[0, data.list.each.length - 1] as const], atOnce: 0 }
-  return { options: { ...options, ...(array && { array }) }, local: [...local, ...data.local], data }
+  return {
+    options: { ...options, ...(array && { array }) },
+    local: [...local, ...data.local],
+    data,
+  }
 }

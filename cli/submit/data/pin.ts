@@ -41,7 +41,10 @@ export async function pinSource(connection: Connection, request: PinRequest): Pr
   const [, start, total] = /^bytes (\d+)-\d+\/(\d+)$/.exec(headers['content-range'] ?? '') ?? []
   const fileBytes = Number(total ?? (status === 200 ? headers['content-length'] : undefined))
   if (!Number.isSafeInteger(fileBytes)) {
-    throw new DataError('unavailable', `${url} does not report its size; download it, and use --in PATH`)
+    throw new DataError(
+      'unavailable',
+      `${url} does not report its size; download it, and use --in PATH`,
+    )
   }
   if (bytes && bytes.last >= fileBytes) {
     const range = `bytes=${bytes.first}-${bytes.last}`
@@ -63,7 +66,11 @@ export async function pinSource(connection: Connection, request: PinRequest): Pr
   throw new DataError('unavailable', `${url} does not report its version; add ,sha256=HEX`)
 }
 
-async function verify(connection: Connection, request: PinRequest, sizeBytes: number): Promise<void> {
+async function verify(
+  connection: Connection,
+  request: PinRequest,
+  sizeBytes: number,
+): Promise<void> {
   const { url, sha256, bytes } = request
   const response = await get(connection, request, bytes && `${bytes.first}-${bytes.last}`)
   const chunks: Buffer[] = []

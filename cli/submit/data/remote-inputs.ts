@@ -70,7 +70,9 @@ export async function resolveOutTo(
     // Any response shows that the server exists; only a PUT could show that it accepts uploads.
     const { client, signal } = resolver
     const response = await client.request({ url, signal }).catch((error: unknown) => {
-      throw error instanceof DataError ? new DataError(error.code, `${url}: ${error.message}`) : error
+      throw error instanceof DataError
+        ? new DataError(error.code, `${url}: ${error.message}`)
+        : error
     })
     response.body.destroy()
     return { url, ...(secret && { secret }) }
@@ -96,13 +98,15 @@ async function resolveS3(resolver: Resolver, option: UrlOption): Promise<PlacedS
     if (!option.sha256 && !option.bytes) return [s3Source(resolver, object, path)]
     const secret = s3.s3Secret(access.settings, object.url, 's3')
     const get = { method: 'GET', url: object.url }
- const requestUrl = secret ? s3.presign(secret, get, resolver.nowEpochMs()) : object.url
+    const requestUrl = secret ? s3.presign(secret, get, resolver.nowEpochMs()) : object.url
     const source = await pinSource(resolver, { ...option, url: object.url, requestUrl })
     return [{ ...source, path, ...s3SecretOf(resolver, object.url) }]
   }
   const sources: PlacedSource[] = []
   for await (const object of listing(resolver, location)) {
-    checkEntries(sources.push(s3Source(resolver, object, `${path}/${object.key.slice(key.length)}`)))
+    checkEntries(
+      sources.push(s3Source(resolver, object, `${path}/${object.key.slice(key.length)}`)),
+    )
   }
   if (sources.length === 0) throw new DataError('gone', `${option.url} contains no objects`)
   return sources
@@ -150,7 +154,9 @@ function accessOf(resolver: Resolver, option: UrlOption) {
     `note: ${what} is passed unchanged to the site that runs the job, for requests to ${origin}`,
   )
   const secret = secretNamed(resolver, JSON.stringify([origin, token, query]), (name) =>
-    token === undefined ? { kind: 'query', name, origin, query } : { kind: 'token', name, origin, token },
+    token === undefined
+      ? { kind: 'query', name, origin, query }
+      : { kind: 'token', name, origin, token },
   )
   return { url, requestUrl: url + search, token, secret }
 }

@@ -7,7 +7,11 @@ import { openHttpClient } from '../../../node/data/client.ts'
 import { DataError, type HttpClient } from '../../../node/data/interface.ts'
 import { resolveImage } from '../../../node/data/registry.ts'
 import { rangesValues } from '../../../protocol/base/ranges.ts'
-import { isDataPath, type DataEntry, type Image } from '../../../protocol/rules/jobs/data/data-list.ts'
+import {
+  isDataPath,
+  type DataEntry,
+  type Image,
+} from '../../../protocol/rules/jobs/data/data-list.ts'
 import { pathErrorOf, pathErrorTexts } from '../../../protocol/rules/jobs/manifest.ts'
 import {
   datasetPrefix,
@@ -63,8 +67,8 @@ export async function resolveData(terminal: Terminal, request: DataRequest): Pro
   const { options } = request
   checkOptions(options)
   const [origins, abort] = [new Set<string>(), new AbortController()]
- setMaxListeners(4 * concurrentPins, abort.signal)
- const client = openHttpClient({ environment: terminal.env })
+  setMaxListeners(4 * concurrentPins, abort.signal)
+  const client = openHttpClient({ environment: terminal.env })
   const state: Resolving = {
     client: recordingOrigins(client, origins),
     signal: abort.signal,
@@ -81,11 +85,13 @@ export async function resolveData(terminal: Terminal, request: DataRequest): Pro
   }
   try {
     const each = options.each === undefined ? undefined : await addEach(state, options.each)
-    const tasks = each?.map((_, task) => task) ?? (options.array && [...rangesValues(options.array.tasks)])
+    const tasks =
+      each?.map((_, task) => task) ?? (options.array && [...rangesValues(options.array.tasks)])
     await addInputs(state, tasks)
     // A GET of the output directory may be redirected to a login page, which the host does not need.
     const outTo = options.outTo && (await resolveOutTo({ ...state, client }, options.outTo))
-    const { listed, ...image } = options.image === undefined ? {} : await imageOf(state, options.image)
+    const { listed, ...image } =
+      options.image === undefined ? {} : await imageOf(state, options.image)
     return {
       list: {
         entries: state.entries,
@@ -112,7 +118,9 @@ export async function resolveData(terminal: Terminal, request: DataRequest): Pro
 
 function checkOptions({ each, array, outTo, outputs, image, chunks = [] }: JobOptions): void {
   if (each !== undefined && array) {
-    throw usageFailure('--each and --array are mutually exclusive: --each creates one task per match')
+    throw usageFailure(
+      '--each and --array are mutually exclusive: --each creates one task per match',
+    )
   }
   if (outTo && !outputs) {
     throw usageFailure('--out-to requires --out, which selects the files to upload')
@@ -127,7 +135,7 @@ function recordingOrigins(client: HttpClient, origins: Set<string>): HttpClient 
   return {
     async request(request) {
       const response = await client.request(request)
-      for (const origin of response.origins) origins.add(origin)
+      for (const origin of response.redirectOrigins ?? []) origins.add(origin)
       return response
     },
     close: () => client.close(),
@@ -135,14 +143,16 @@ function recordingOrigins(client: HttpClient, origins: Set<string>): HttpClient 
 }
 
 function queryWarnings({ options, script }: DataRequest): string[] {
-  return [options.outTo, ...(options.inputs ?? []).map(({ source }) => source)].flatMap((option) => {
-    if (!option || !hasQuery(option.url)) return []
-    if (!script.includes(option.url.slice(option.url.indexOf('?')))) return []
-    return (
-      `warning: the query of ${withoutQuery(option.url)} is part of the script, which the sites ` +
-      'store and tasks can read; if it is a secret, specify the URL on the command line'
-    )
-  })
+  return [options.outTo, ...(options.inputs ?? []).map(({ source }) => source)].flatMap(
+    (option) => {
+      if (!option || !hasQuery(option.url)) return []
+      if (!script.includes(option.url.slice(option.url.indexOf('?')))) return []
+      return (
+        `warning: the query of ${withoutQuery(option.url)} is part of the script, which the sites ` +
+        'store and tasks can read; if it is a secret, specify the URL on the command line'
+      )
+    },
+  )
 }
 
 /** Returns the value of GRIDNODE_INPUT for each task. */
@@ -187,7 +197,12 @@ async function addInputs(state: Resolving, tasks: readonly number[] | undefined)
     else if (path.startsWith(datasetPrefix) && !statusOf(resolve(from, path))) {
       const dataset = datasetOf('--in', path)
       const placed = checkedName(name ?? (basename(dataset.subpath) || dataset.name), path)
-      state.entries.push({ kind: 'dataset', path: placed, ...dataset, ...(task !== undefined && { task }) })
+      state.entries.push({
+        kind: 'dataset',
+        path: placed,
+        ...dataset,
+        ...(task !== undefined && { task }),
+      })
     } else if (task !== undefined && !statusOf(resolve(from, path))) missing.push(input)
     else addLocal(state, { path, from, ...(name !== undefined && { name }) }, input)
   }
@@ -202,7 +217,8 @@ function expand(input: InputOption, tasks: readonly number[] | undefined): Expan
   const { text, isReadOnly } = splitReadOnly(source ? '' : (input.name ?? input.path))
   const plain = source ? input : { ...input, [input.name === undefined ? 'path' : 'name']: text }
   const { path } = plain
-  if (!(source?.url ?? path).includes(taskPlaceholder)) return [{ ...plain, task: undefined, isReadOnly }]
+  if (!(source?.url ?? path).includes(taskPlaceholder))
+    return [{ ...plain, task: undefined, isReadOnly }]
   if (!tasks) {
     throw usageFailure(`--in ${path}: ${taskPlaceholder} requires an array; add --array or --each`)
   }
@@ -243,9 +259,12 @@ async function pinAll(
   const worker = async (): Promise<void> => {
     for (let at = next++; at < inputs.length && !state.signal.aborted; at = next++) {
       const { source, task } = inputs[at]!
-      state.line.show(`checking sources  ${bar(done, inputs.length, 26)}  ${done} of ${inputs.length}`)
+      state.line.show(
+        `checking sources  ${bar(done, inputs.length, 26)}  ${done} of ${inputs.length}`,
+      )
       pinned[at] = await resolveUrl(state, source!).catch((error: unknown) => {
-        if (task !== undefined && error instanceof DataError && error.code === 'gone') return undefined
+        if (task !== undefined && error instanceof DataError && error.code === 'gone')
+          return undefined
         throw error
       })
       done++
@@ -275,7 +294,11 @@ function addLocal(
   return path
 }
 
-function addSources(state: Resolving, sources: readonly PlacedSource[], task: number | undefined): void {
+function addSources(
+  state: Resolving,
+  sources: readonly PlacedSource[],
+  task: number | undefined,
+): void {
   for (const source of sources) {
     const path = checkedName(source.path, source.url)
     const entry = { ...source, path, ...(task !== undefined && { task }) }
@@ -288,7 +311,9 @@ function checkedName(name: string, input: string): string {
   const error = pathErrorOf(path)
   if (error === undefined && !isDataPath(path)) return path
   const problem = error === undefined ? 'is reserved' : pathErrorTexts[error]
-  throw usageFailure(`input ${input} cannot be named '${name}' in the job's directory: the name ${problem}`)
+  throw usageFailure(
+    `input ${input} cannot be named '${name}' in the job's directory: the name ${problem}`,
+  )
 }
 
 function datasetOf(option: string, text: string): DatasetReference {
@@ -317,5 +342,9 @@ async function imageOf(
   }
   const localImage = await openLocalImage({ path, shown: text }, state.env, state.line)
   const { format, offset, archs, sizeBytes } = localImage
-  return { listed: { kind: 'file', format, offset }, image: { name: text, archs, sizeBytes }, localImage }
+  return {
+    listed: { kind: 'file', format, offset },
+    image: { name: text, archs, sizeBytes },
+    localImage,
+  }
 }

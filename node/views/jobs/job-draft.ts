@@ -151,8 +151,10 @@ function jobOf(
 ): Outcome<DraftJob, string> {
   const unsupported = dataOptionOf(merged)
   if (unsupported !== undefined) {
- return refuse(`${unsupported} is not supported in the web console; submit this job with 'gridnode submit'`)
-}
+    return refuse(
+      `${unsupported} is not supported in the web console; submit this job with 'gridnode submit'`,
+    )
+  }
   const own = splitWords(directives.switches.scriptArguments ?? '', { comments: false })
   const typed = splitWords(draft.args, { comments: false })
   if (!own || !typed) return refuse("the script's arguments contain an unterminated quote")

@@ -20,6 +20,7 @@ export function quoteKey(document: JobDocument, constraints: Constraints, times 
     begin_ms: _begin,
     after: _after,
     inherits: _inherits,
+    data,
     ...request
   } = document
   const {
@@ -29,5 +30,12 @@ export function quoteKey(document: JobDocument, constraints: Constraints, times 
     notify_to: _to,
     ...others
   } = constraints
-  return sha256Hex('gridnode/v1/quote\n', encode(unshape({ ...request, ...others, times })))
+  // Like those of other inputs, the pins and sizes may change.
+  const needs = data && {
+    data: { ...data, list: '', common_bytes: 0, task_bytes_max: 0, source_bytes: 0 },
+  }
+  return sha256Hex(
+    'gridnode/v1/quote\n',
+    encode(unshape({ ...request, ...needs, ...others, times })),
+  )
 }

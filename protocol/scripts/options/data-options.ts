@@ -169,7 +169,10 @@ export function readPyxisImage(text: string): Outcome<string, string> {
 }
 
 /** Removes `,readonly` from the end of a path, name or pattern. */
-export function splitReadOnly(text: string): { readonly text: string; readonly isReadOnly: boolean } {
+export function splitReadOnly(text: string): {
+  readonly text: string
+  readonly isReadOnly: boolean
+} {
   const isReadOnly = /.,readonly$/.test(text)
   return { text: isReadOnly ? text.slice(0, -',readonly'.length) : text, isReadOnly }
 }
@@ -178,7 +181,13 @@ export function splitReadOnly(text: string): { readonly text: string; readonly i
  * Returns whether an input that is not a URL uses `data:`, `{task}` or `,readonly`. If a local file
  * has that very path, the command line sends the file instead, as released versions did.
  */
-export function hasDataSyntax({ path, name }: { readonly path: string; readonly name?: string }): boolean {
+export function hasDataSyntax({
+  path,
+  name,
+}: {
+  readonly path: string
+  readonly name?: string
+}): boolean {
   const { isReadOnly } = splitReadOnly(name ?? path)
   return isReadOnly || path.startsWith(datasetPrefix) || path.includes(taskPlaceholder)
 }
