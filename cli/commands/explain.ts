@@ -1,6 +1,6 @@
 // `gridnode explain`: shows the options that a script would be submitted with, and the line that
-// sets each one. It changes nothing, and needs the daemon only for the node size and the default
-// budget.
+// sets each one. It also pins the remote inputs. It changes nothing, and needs the daemon only for
+// the node size and the default budget.
 
 import { formatCredits } from '../../protocol/base/units.ts'
 import type { Dialect } from '../../protocol/rules/jobs/job.ts'
@@ -12,6 +12,7 @@ import {
 } from '../../protocol/scripts/explain-rows.ts'
 import { interpreterOf } from '../../protocol/scripts/interpreter.ts'
 import { jobDocument, sizeOf } from '../../protocol/scripts/job-document.ts'
+import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
 import {
   formatDirectiveError,
   type DirectiveError,
@@ -22,6 +23,8 @@ import { wrap, type Command, type Context } from '../base/command.ts'
 import { exitCodes } from '../base/failure.ts'
 import { jsonText, table } from '../base/output.ts'
 import { userName } from '../base/user-key.ts'
+import { pinsText } from '../submit/data/data-text.ts'
+import { resolveWorkInputs } from '../submit/data/job-inputs.ts'
 import {
   checkExpressions,
   mergedOptions,
@@ -37,7 +40,8 @@ export const explain: Command = {
   about:
     'Shows the options with which a script would be submitted, and the line that sets each ' +
     'one. Defaults are marked. Ignored directives are listed with the reason, and unsupported ' +
-    'directives with an alternative. A running daemon is required only to determine the ' +
+    'directives with an alternative. Remote inputs and images are resolved, and their pins are ' +
+'shown. A running daemon is required only to determine the ' +
     "default budget and, for scripts that request whole nodes, the node size. '-' reads the " +
     'script from standard input.',
   options: jobOptionTable,
@@ -49,7 +53,7 @@ export const explain: Command = {
     ],
     ['gridnode explain --json job.sh', 'print the options as JSON'],
   ],
-  notes: 'Exit codes: 0 the script can be submitted, 1 it has an invalid or unsupported directive.',
+  notes: 'Exit codes: 0 the script can be submitted, 1 it has an invalid or unsupported directive, or a remote input is unavailable.',
   run: runExplain,
 }
 
@@ -76,10 +80,13 @@ async function runExplain(context: Context): Promise<number> {
   const { directives, script, fallbackName } = work
   const explained = explainedOf(context, { directives, script, fallbackName })
   await checkExpressions(explained.options.merged)
-  const { rows, notes } = await withSiteRules(context, explained)
+  const inputs = await resolveWorkInputs(context, work, explained.options)
+  const { data } = inputs
+  data?.localImage?.close()
+  const { rows, notes } = await withSiteRules(context, explained, inputs.options)
   await printNotes(context, notes)
   await terminal.out.write(
-    json ? jsonText(jsonOf(file, explained, rows)) : acceptedText(context, file, explained, rows),
+    json ? jsonText({ ...jsonOf(file, explained, rows), ...(data && { data: { ...data.list, origins: data.origins } }) }) : acceptedText(context, file, explained, rows) + (data ? pinsText(context, data) : ''),
   )
   return exitCodes.done
 }
@@ -88,11 +95,9 @@ async function runExplain(context: Context): Promise<number> {
 async function withSiteRules(
   context: Context,
   explained: Explained,
+  merged: JobOptions,
 ): Promise<{ readonly rows: readonly ExplainRow[]; readonly notes: Preflight['notes'] }> {
-  const {
-    options: { merged },
-    fallbackName,
-  } = explained
+  const { fallbackName } = explained
   const draft = jobDocument({
     // Variables do not affect the price, and may be unset here.
     options: { ...merged, environment: [] },

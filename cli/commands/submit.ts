@@ -21,9 +21,9 @@ import { freshNonce, openUser, userName } from '../base/user-key.ts'
 import { allowanceText } from '../jobs/allowance-text.ts'
 import { watchJob } from '../jobs/watch.ts'
 import { constraintsOf, postJob } from '../submit/constraints.ts'
-import { summaryLines } from '../submit/data/data-summary.ts'
 import { readInputTree } from '../submit/data/input-tree.ts'
 import { inputNames, resolveWorkInputs } from '../submit/data/job-inputs.ts'
+import { summaryText } from '../submit/data/data-text.ts'
 import { warnOfInputs } from '../submit/input-warnings.ts'
 import { requireProgram } from '../submit/inputs.ts'
 import { jobDocument } from '../submit/job-request.ts'
@@ -310,7 +310,7 @@ async function runSubmit(context: Context): Promise<number> {
     const tasks = merged.array ? rangesSize(merged.array.tasks) : 1
     // The standard output of a dry run is the job document.
     const sink = dry ? terminal.err : terminal.out
-    if (data) await sink.write(`${summaryLines(data, snapshot.data!, tasks).join('\n')}\n`)
+    if (data) await sink.write(summaryText(data, snapshot.data!, tasks))
   }
   const after = dry ? [] : await resolveDependencies(context, merged.dependencies)
   const constraints = constraintsOf(merged, terminal.nowEpochMs())

@@ -19,7 +19,6 @@ import {
 } from '../../../protocol/rules/jobs/data/job-data.ts'
 import type { Secret } from '../../../protocol/rules/jobs/data/secrets.ts'
 import { failure, usageFailure } from '../../base/failure.ts'
-import { plural, printable } from '../../base/output.ts'
 import type { PlacedInput } from '../inputs.ts'
 import { withDirectoriesAbove } from '../path-warnings.ts'
 import type { LocalImage } from './local-image.ts'
@@ -96,31 +95,6 @@ export function summarizeData(data: ResolvedData, tree: LocalTree): DataSummary 
     ...(outTo && { out_to: outTo }),
   }
   return { listBytes, key }
-}
-
-/** Returns the lines that describe the image and the size of the inputs. */
-export function summaryLines({ list, image }: ResolvedData, key: JobData, tasks: number): string[] {
-  const lines: string[] = []
-  if (image && list.image && list.image.kind !== 'dataset') {
-    const what =
-      list.image.kind === 'registry'
-        ? `sha256:${list.image.digest.slice(0, 12)}`
-        : `a ${list.image.format === 'sif' ? 'SIF' : 'SquashFS'} image`
-    const archs = image.archs.length > 0 ? `, for ${listed(image.archs)}` : ''
-    lines.push(`image ${image.name} is ${what}, ${formatBytes(image.sizeBytes)}${archs}`)
-  }
-  const own = key.task_bytes_max > 0 ? `, up to ${formatBytes(key.task_bytes_max)} per task` : ''
-  const sizes =
-    tasks === 1
-      ? `${formatBytes(key.common_bytes + key.task_bytes_max)} of inputs`
-      : `${formatBytes(key.common_bytes)} common to all${own}`
-  const sets = key.datasets.length === 1 ? 'data set' : 'data sets'
-  const datasets = key.datasets.length > 0 ? `; ${sets} ${listed(key.datasets)}` : ''
-  return [...lines, `${plural(tasks, 'task')}; ${sizes}${datasets}`].map(printable)
-}
-
-function listed(names: readonly string[]): string {
-  return [names.slice(0, -1).join(', '), names.at(-1)].filter(Boolean).join(' and ')
 }
 
 function tooMany(what: string, count: number, max: number): Error {

@@ -3,6 +3,7 @@
 
 import { DataError } from '../../../node/data/interface.ts'
 import * as s3 from '../../../node/data/s3.ts'
+import { clock } from '../../../node/system/clock.ts'
 import { dataEntriesMax, type Source } from '../../../protocol/rules/jobs/data/data-list.ts'
 import type { JobData } from '../../../protocol/rules/jobs/data/job-data.ts'
 import { secretsMax, type Secret } from '../../../protocol/rules/jobs/data/secrets.ts'
@@ -16,7 +17,6 @@ import { pinSource, type Connection } from './pin.ts'
 export interface Resolver extends Connection {
   readonly env: Terminal['env']
   readonly line: LiveLine
-  nowEpochMs(): number
   /** The secrets so far, by their content. */
   readonly secrets: Map<string, Secret>
   readonly origins: Set<string>
@@ -98,7 +98,7 @@ async function resolveS3(resolver: Resolver, option: UrlOption): Promise<PlacedS
     if (!option.sha256 && !option.bytes) return [s3Source(resolver, object, path)]
     const secret = s3.s3Secret(access.settings, object.url, 's3')
     const get = { method: 'GET', url: object.url }
-    const requestUrl = secret ? s3.presign(secret, get, resolver.nowEpochMs()) : object.url
+    const requestUrl = secret ? s3.presign(secret, get, clock.now()) : object.url
     const source = await pinSource(resolver, { ...option, url: object.url, requestUrl })
     return [{ ...source, path, ...s3SecretOf(resolver, object.url) }]
   }

@@ -74,7 +74,6 @@ export async function resolveData(terminal: Terminal, request: DataRequest): Pro
     signal: abort.signal,
     env: terminal.env,
     line: liveLine(terminal.err, () => terminal.nowEpochMs()),
-    nowEpochMs: () => terminal.nowEpochMs(),
     secrets: new Map(),
     origins,
     notes: new Set(queryWarnings(request)),
