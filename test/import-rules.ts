@@ -62,6 +62,7 @@ const modules: readonly (readonly [module: string, mayImport: readonly string[]]
       'cli/compat/drmaa/library.ts',
       'cli/build/archive.ts',
       'cli/commands/start.ts',
+      'cli/submit/data/local-image.ts',
       'cli/base/sign-ssh.ts',
       'cli/base/open-browser.ts',
       'test/',
@@ -105,6 +106,11 @@ const lazyForCli = [
   'node/data/registry.ts',
 ]
 
+/** These files use the daemon's data clients. Other files load them only with import(). */
+const dataResolvers = ['resolve-data', 'remote-inputs', 'pin'].map(
+  (name) => `cli/submit/data/${name}.ts`,
+)
+
 /** Returns the import violations of one file, each with its line number. */
 export function importViolations(path: string, source: string): string[] {
   return importsOf(source, path).flatMap((one) => {
@@ -130,6 +136,7 @@ function relativeProblem(path: string, one: Import): string | undefined {
   const [folder = ''] = path.split('/')
   const seen = sides[folder]
   if (seen === undefined) return `${folder} is not a directory of the architecture`
+  if (dataResolvers.includes(path) && /^node\/(data\/|system\/clock)/.test(target)) return undefined
   if (folder === 'cli' && lazyForCli.includes(target)) {
     return one.dynamic ? undefined : `${target} is loaded with import(), where it is needed`
   }

@@ -41,7 +41,7 @@ export const explain: Command = {
     'Shows the options with which a script would be submitted, and the line that sets each ' +
     'one. Defaults are marked. Ignored directives are listed with the reason, and unsupported ' +
     'directives with an alternative. Remote inputs and images are resolved, and their pins are ' +
-'shown. A running daemon is required only to determine the ' +
+    'shown. A running daemon is required only to determine the ' +
     "default budget and, for scripts that request whole nodes, the node size. '-' reads the " +
     'script from standard input.',
   options: jobOptionTable,
@@ -53,7 +53,8 @@ export const explain: Command = {
     ],
     ['gridnode explain --json job.sh', 'print the options as JSON'],
   ],
-  notes: 'Exit codes: 0 the script can be submitted, 1 it has an invalid or unsupported directive, or a remote input is unavailable.',
+  notes:
+    'Exit codes: 0 the script can be submitted, 1 it has an invalid or unsupported directive, or a remote input is unavailable.',
   run: runExplain,
 }
 
@@ -86,7 +87,12 @@ async function runExplain(context: Context): Promise<number> {
   const { rows, notes } = await withSiteRules(context, explained, inputs.options)
   await printNotes(context, notes)
   await terminal.out.write(
-    json ? jsonText({ ...jsonOf(file, explained, rows), ...(data && { data: { ...data.list, origins: data.origins } }) }) : acceptedText(context, file, explained, rows) + (data ? pinsText(context, data) : ''),
+    json
+      ? jsonText({
+          ...jsonOf(file, explained, rows),
+          ...(data && { data: { ...data.list, origins: data.origins } }),
+        })
+      : acceptedText(context, file, explained, rows) + (data ? pinsText(context, data) : ''),
   )
   return exitCodes.done
 }

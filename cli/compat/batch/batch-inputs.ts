@@ -27,11 +27,16 @@ export interface BatchInputs {
 export async function readBatchInputs(
   { terminal }: Context,
   share: Share,
-  { directory, inputs: { data, options } }: { readonly directory: string; readonly inputs: JobInputs },
+  {
+    directory,
+    inputs: { data, options },
+  }: { readonly directory: string; readonly inputs: JobInputs },
 ): Promise<BatchInputs> {
   // A local image is sent once as the image, and not again as part of the directory.
-  const image = data?.localImage && relative(share.root, realpathSync(resolve(directory, options.image!)))
-  const ignores: Share['ignores'] = (path, isDirectory) => path === image || share.ignores(path, isDirectory)
+  const image =
+    data?.localImage && relative(share.root, realpathSync(resolve(directory, options.image!)))
+  const ignores: Share['ignores'] = (path, isDirectory) =>
+    path === image || share.ignores(path, isDirectory)
   const listing = await listShare({ ...share, ignores }, terminal)
   const { manifest, chunks, left } = listing
   const isListed = sentPaths(manifest)
@@ -39,14 +44,19 @@ export async function readBatchInputs(
   const below = relative(share.root, directory)
   for (const input of data.local) {
     const name = nameOf(input)
-    if (resolve(input.from, input.path) === join(directory, name) && isListed(join(below, name))) continue
+    if (resolve(input.from, input.path) === join(directory, name) && isListed(join(below, name)))
+      continue
     throw usageFailure(
       `input ${input.path} must be a file that is sent with the job's directory, under the same ` +
         "name; for other files, use 'gridnode submit'",
     )
   }
   const placed = placedBelow(below, data)
-  const snapshot = await packWithData(placed, listing, liveLine(terminal.err, () => terminal.nowEpochMs()))
+  const snapshot = await packWithData(
+    placed,
+    listing,
+    liveLine(terminal.err, () => terminal.nowEpochMs()),
+  )
   return { snapshot, manifest, left, isSent: sentPaths(manifest, placed.list.entries) }
 }
 

@@ -69,7 +69,10 @@ const leftShown = 10
 const noLine = { show: () => undefined, print: () => undefined, clear: () => undefined }
 
 export async function submitBatch(context: Context, batch: BatchJob): Promise<Submitted> {
-  const weaker = overrideJobOptions(siteDefaults(context.directory), defaultOptions(context.terminal.env))
+  const weaker = overrideJobOptions(
+    siteDefaults(context.directory),
+    defaultOptions(context.terminal.env),
+  )
   const inputs = await resolveInputs(context, {
     options: overrideJobOptions(weaker, batch.options),
     script: batch.script,
@@ -82,7 +85,11 @@ export async function submitBatch(context: Context, batch: BatchJob): Promise<Su
   }
 }
 
-async function submitWithRetries(context: Context, batch: BatchJob, inputs: JobInputs): Promise<Submitted> {
+async function submitWithRetries(
+  context: Context,
+  batch: BatchJob,
+  inputs: JobInputs,
+): Promise<Submitted> {
   for (let tries = 1; ; tries++) {
     try {
       return await submitOnce(context, batch, inputs)
@@ -97,12 +104,19 @@ async function submitWithRetries(context: Context, batch: BatchJob, inputs: JobI
   }
 }
 
-async function submitOnce(context: Context, batch: BatchJob, inputs: JobInputs): Promise<Submitted> {
+async function submitOnce(
+  context: Context,
+  batch: BatchJob,
+  inputs: JobInputs,
+): Promise<Submitted> {
   const { terminal } = context
   const share = await openShare(batch.directory, terminal, batch.script)
   const directory = realpathSync(batch.directory)
   const { data } = inputs
-  const { snapshot, manifest, left, isSent } = await readBatchInputs(context, share, { directory, inputs })
+  const { snapshot, manifest, left, isSent } = await readBatchInputs(context, share, {
+    directory,
+    inputs,
+  })
   const client = context.client()
   await uploadSnapshot(snapshot, client, noLine)
   const user = openUser(terminal)
@@ -111,7 +125,9 @@ async function submitOnce(context: Context, batch: BatchJob, inputs: JobInputs):
     ...batch.options,
     ...(inputs.options.array && { array: inputs.options.array }),
     // With --out-to, the host uploads whatever the patterns match.
-    outputs: data?.outTo ? inputs.options.outputs!.map((one) => join(relative(share.root, directory), one)) : ['**'],
+    outputs: data?.outTo
+      ? inputs.options.outputs!.map((one) => join(relative(share.root, directory), one))
+      : ['**'],
     ...streamOptions(batch.streams, relative(share.root, directory)),
     ...variableOptions(batch, { directory, env: terminal.env }),
   })
@@ -176,7 +192,14 @@ async function submitOnce(context: Context, batch: BatchJob, inputs: JobInputs):
     })
   }
   try {
-    const { job } = await postJob(context, { note, sid, user, constraints, secrets: data?.secrets, isSilent: true })
+    const { job } = await postJob(context, {
+      note,
+      sid,
+      user,
+      constraints,
+      secrets: data?.secrets,
+      isSilent: true,
+    })
     await reportOmitted(context, left)
     await warnOfPaths(context, { batch, options, root: share.root, directory, isSent })
     await reportVariables(terminal, options, { root: share.root })

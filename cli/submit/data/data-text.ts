@@ -25,7 +25,12 @@ export function pinsText({ terminal, style }: Context, data: ResolvedData): stri
   const { entries, each } = data.list
   const shown = entries.toSorted((a, b) => (a.task ?? -1) - (b.task ?? -1)).slice(0, entriesShown)
   const pins = table(
-    [{ title: 'INPUT', shrinkTo: 16 }, { title: 'TASK' }, { title: 'SIZE' }, { title: 'PIN', shrinkTo: 24 }],
+    [
+      { title: 'INPUT', shrinkTo: 16 },
+      { title: 'TASK' },
+      { title: 'SIZE' },
+      { title: 'PIN', shrinkTo: 24 },
+    ],
     shown.map((entry) => [
       entry.path,
       String(entry.task ?? 'all'),

@@ -21,7 +21,11 @@ function postedOf(text: string): { job: string; secrets?: Secret[] } {
   return text.startsWith('{"job"') ? (JSON.parse(text) as { job: string }) : { job: text }
 }
 
-export async function dataBench(ctx: Context, variables: Record<string, string> = {}, routes: Routes = {}) {
+export async function dataBench(
+  ctx: Context,
+  variables: Record<string, string> = {},
+  routes: Routes = {},
+) {
   const node = await fixtureNode(ctx, {
     'POST /v1/jobs': ({ text }) => ({
       json: { job: assert.accepted(readJob(postedOf(text).job)).id, already: false },
@@ -37,13 +41,18 @@ export async function dataBench(ctx: Context, variables: Record<string, string> 
 
   /** Returns what the daemon received last. */
   function received() {
-    const { job, secrets = [] } = postedOf(node.asked.findLast(({ path }) => path === '/v1/jobs')!.text)
+    const { job, secrets = [] } = postedOf(
+      node.asked.findLast(({ path }) => path === '/v1/jobs')!.text,
+    )
     const { document } = assert.accepted(readJob(job))
     const root = assert.accepted(unpackRoot(bytesOf([document.inputs])))
     const { files } = assert.accepted(unpackManifest(root, bytesOf(root.chunks)))
-    const content = (name: string): Buffer => bytesOf(files.find(({ path }) => path === name)!.chunks)
+    const content = (name: string): Buffer =>
+      bytesOf(files.find(({ path }) => path === name)!.chunks)
     if (document.data) assert.equal(document.data.list, sha256Hex(content(dataListPath)))
-    const list = document.data ? assert.accepted(decodeDataList(content(dataListPath))) : { entries: [] }
+    const list = document.data
+      ? assert.accepted(decodeDataList(content(dataListPath)))
+      : { entries: [] }
     const paths = files.map(({ path }) => path).filter((path) => !path.startsWith('.gridnode'))
     return { job, document, secrets, list, paths, content }
   }

@@ -28,7 +28,10 @@ remote('[DATA-1] pins a URL by its ETag, date or checksum', async (ctx) => {
     ],
   })
   const files = ['ref.fa', 'a b,c=d', 'whole/x', 'weak/y', 'stream/z']
-  writeFiles(web.root, { ...Object.fromEntries(files.map((name) => [name, '0123456789'])), empty: '' })
+  writeFiles(web.root, {
+    ...Object.fromEntries(files.map((name) => [name, '0123456789'])),
+    empty: '',
+  })
   writeFiles(mirror.root, { there: 'there' })
   const at = await dataBench(ctx)
   const urls = [
@@ -43,7 +46,12 @@ remote('[DATA-1] pins a URL by its ETag, date or checksum', async (ctx) => {
   ]
   const { list, document, out } = await at.submit(...urls.map((url) => `--in=${web.origin}/${url}`))
   assert.equal(
-    sourcesOf(list.entries).map((one) => [one.path, one.size_bytes, one.offset, ['sha256', 'etag', 'last_modified'].filter((pin) => pin in one).join()]),
+    sourcesOf(list.entries).map((one) => [
+      one.path,
+      one.size_bytes,
+      one.offset,
+      ['sha256', 'etag', 'last_modified'].filter((pin) => pin in one).join(),
+    ]),
     [
       ['ref.fa', 10, undefined, 'etag'],
       ['a b,c=d', 10, undefined, 'etag'],
@@ -74,14 +82,26 @@ remote('[DATA-1] pins a URL by its ETag, date or checksum', async (ctx) => {
     assert.match(await at.error('--in', `${web.origin}/${url}`), text)
   }
   writeFiles(at.cwd, { 'ref.fa': 'local' })
-  assert.match(await at.error('--in=ref.fa', `--in=${web.origin}/ref.fa`), "two inputs have the name 'ref.fa'")
+  assert.match(
+    await at.error('--in=ref.fa', `--in=${web.origin}/ref.fa`),
+    "two inputs have the name 'ref.fa'",
+  )
 
   writeFiles(web.root, { 'part-1': 'a', 'part-3': 'ccc' })
   const part = `--in=${web.origin}/part-{task},name=part`
   const array = await at.submit('--array=1,3', part)
-  assert.equal(sourcesOf(array.list.entries).map(({ path, task, size_bytes }) => [path, task, size_bytes]), [['part', 1, 1], ['part', 3, 3]])
+  assert.equal(
+    sourcesOf(array.list.entries).map(({ path, task, size_bytes }) => [path, task, size_bytes]),
+    [
+      ['part', 1, 1],
+      ['part', 3, 3],
+    ],
+  )
   assert.match(array.out, '2 tasks; 0 B common to all, up to 3 B per task')
-  assert.match(await at.error('--array=1-5', part), `task 2 has no input ${web.origin}/part-2 (inputs of 2 more tasks`)
+  assert.match(
+    await at.error('--array=1-5', part),
+    `task 2 has no input ${web.origin}/part-2 (inputs of 2 more tasks`,
+  )
 })
 
 remote('[DATA-8] sends tokens and queries beside the job, and reports that', async (ctx) => {
@@ -98,12 +118,21 @@ remote('[DATA-8] sends tokens and queries beside the job, and reports that', asy
   const ran = await at.command('submit', 'job.sh')
   assert.match(ran.err, `note: the token in LAB is passed unchanged to the site that runs the job`)
   const { document, secrets, job } = at.received()
-  assert.equal(secrets, [{ kind: 'token', name: 'secret-0', origin: web.origin, token: 'opensesame' }])
-  assert.equal(['COLOR', 'LAB', 'AWS_SECRET_ACCESS_KEY'].map((name) => document.environment.some((one) => one.name === name)), [true, false, false])
+  assert.equal(secrets, [
+    { kind: 'token', name: 'secret-0', origin: web.origin, token: 'opensesame' },
+  ])
+  assert.equal(
+    ['COLOR', 'LAB', 'AWS_SECRET_ACCESS_KEY'].map((name) =>
+      document.environment.some((one) => one.name === name),
+    ),
+    [true, false, false],
+  )
   assert.ok(!(job + ran.out + ran.err).includes('opensesame'))
 
   const signed = await at.submit('--in', `${web.origin}/signed?sig=abc==`)
-  assert.equal(signed.secrets, [{ kind: 'query', name: 'secret-0', origin: web.origin, query: 'sig=abc==' }])
+  assert.equal(signed.secrets, [
+    { kind: 'query', name: 'secret-0', origin: web.origin, query: 'sig=abc==' },
+  ])
   assert.ok(!(signed.job + JSON.stringify(signed.list) + signed.err).includes('abc=='))
   assert.match(await at.error('--in', `${web.origin}/signed?sig=wrong`), '/signed: 403 Forbidden.')
 
@@ -115,18 +144,36 @@ remote('[DATA-8] sends tokens and queries beside the job, and reports that', asy
 
 remote('lists S3 directories and patterns, and checks the output bucket', async (ctx) => {
   const s3 = await startS3(ctx)
-  const keys = ['run7/b.fq', 'run7/B.fq', 'run7/a+ü.fq', 'run7/d.fq/inner', 'run7/x.txt', 'run70/c.fq']
-  for (const key of keys) await s3.request('PUT', `lab/${key.split('/').map(encodeURIComponent).join('/')}`, key)
+  const keys = [
+    'run7/b.fq',
+    'run7/B.fq',
+    'run7/a+ü.fq',
+    'run7/d.fq/inner',
+    'run7/x.txt',
+    'run70/c.fq',
+  ]
+  for (const key of keys)
+    await s3.request('PUT', `lab/${key.split('/').map(encodeURIComponent).join('/')}`, key)
   const at = await dataBench(ctx, s3.env)
   const { list, document, secrets } = await at.submit(
-    ...['--each=s3://lab/run7/*.fq', '--in=s3://lab/run70/', '--out=*.bam', '--out-to=s3://lab/aligned/'],
+    '--each=s3://lab/run7/*.fq',
+    '--in=s3://lab/run70/',
+    '--out=*.bam',
+    '--out-to=s3://lab/aligned/',
     `--in=s3://lab/run7/x.txt,bytes=0-3,sha256=${hashOf('run7')}`,
   )
   assert.equal(list.each, ['B.fq', 'a+ü.fq', 'b.fq', 'd.fq'])
-  assert.equal(list.entries.map(({ path, task }) => `${task} ${path}`).slice(3), ['3 d.fq/inner', 'undefined run70/c.fq', 'undefined x.txt'])
+  assert.equal(list.entries.map(({ path, task }) => `${task} ${path}`).slice(3), [
+    '3 d.fq/inner',
+    'undefined run70/c.fq',
+    'undefined x.txt',
+  ])
   assert.equal([document.tasks, document.array, document.data?.origins], ['0-3', 1, [s3.origin]])
   assert.equal(document.data?.out_to, { url: `${s3.origin}/lab/aligned/`, secret: 'secret-0' })
-  assert.equal(secrets.map(({ kind }) => kind), ['s3'])
+  assert.equal(
+    secrets.map(({ kind }) => kind),
+    ['s3'],
+  )
   assert.match(await at.error('--each=s3://lab/run7/*.bam'), 'nothing matches s3://lab/run7/*.bam')
   assert.match(await at.error('--in=s3://lab/none/'), 'contains no objects')
   const wrong = await dataBench(ctx, { ...s3.env, AWS_SECRET_ACCESS_KEY: 'wrong' })
@@ -142,7 +189,9 @@ remote('[IMAGE-1] resolves a tag, also in the directive of pyxis', async (ctx) =
   const { list, document, out } = await at.submit('--image', url)
   assert.match(out, /^image .*lab\/tiny:1 is sha256:[0-9a-f]{12}, .*B, for \w+\n/)
   assert.equal([list.image?.kind, document.data?.origins], ['registry', [registry.origin]])
-  writeFiles(at.cwd, { 'job.sh': `#!/bin/sh\n#SBATCH --container-image=${registry.host}\\#lab/tiny:1\ntrue` })
+  writeFiles(at.cwd, {
+    'job.sh': `#!/bin/sh\n#SBATCH --container-image=${registry.host}\\#lab/tiny:1\ntrue`,
+  })
   assert.equal((await at.command('submit', 'job.sh')).code, 0)
   assert.equal(at.received().document.data, document.data)
   assert.match(await at.error('--image', `${url}0`), /lab\/tiny:10.*Nothing was submitted/)
@@ -158,11 +207,18 @@ remote('packs a directory reproducibly, and reads SquashFS and SIF files', async
   // The superblock has the creation time at offset 8.
   assert.equal(bytes.readUInt32LE(8), 0)
   assert.equal((await at.submit('--image', root)).document.inputs, packed.document.inputs)
-  writeFiles(at.cwd, { 'x.sqsh': bytes, 'cut.sqsh': bytes.subarray(0, 5_000), 'x.def': 'Bootstrap: docker' })
+  writeFiles(at.cwd, {
+    'x.sqsh': bytes,
+    'cut.sqsh': bytes.subarray(0, 5_000),
+    'x.def': 'Bootstrap: docker',
+  })
   assert.equal((await at.submit('--image', 'x.sqsh')).list, packed.list)
   assert.match(await at.error('--image=cut.sqsh'), 'image cut.sqsh is truncated')
   assert.match(await at.error('--image=x.def'), 'is neither a SIF nor a SquashFS file')
-  assert.match(await at.error('--image=ubuntu:24.04'), 'for a registry, write docker://ubuntu:24.04')
+  assert.match(
+    await at.error('--image=ubuntu:24.04'),
+    'for a registry, write docker://ubuntu:24.04',
+  )
 
   const sif = join(at.cwd, 'x.sif')
   runProgram(ctx, 'apptainer', ['sif', 'new', sif])
