@@ -18,17 +18,18 @@ A job script starts with #! and an interpreter. Before its first command, lines 
   #GRID --in input --out "counts/*.txt"
   wc -w input/$GRIDNODE_TASK_ID.txt > counts/$GRIDNODE_TASK_ID.txt
 
-  Job            --name --array
+  Job            --name --array --each
   Resources      --cores --memory --walltime --gpus --licenses
-  Files          --in --out --env
+  Files          --in --image --out --out-to --env
   Scheduling     --queue --priority --after --begin --start-by --start-within --deadline --late
   Placement      --place --sites --max-sites --policy --require --rank
   Cost           --budget --max-price --project --allocation
   Notifications  --notify --notify-to
   Aliases        --cpus --mem --time --licences --sites-max --at-most
 
-Quotes and backslashes work as in a shell, and # starts a comment. In a directive, a relative --in
-path is resolved against the script's directory; on the command line, against the current one.
+Quotes and backslashes work as in a shell, and # starts a comment. In a directive, a relative path
+in --in, --each or --image is resolved against the script's directory; on the command line, against
+the current one. Sites that run the job can read its script, so keep secret URLs out of directives.
 
 Scripts for Slurm (#SBATCH), PBS and Torque (#PBS), LSF (#BSUB) and Grid Engine (#$) run
 unchanged. Each is parsed by its scheduler's rules and receives that scheduler's environment

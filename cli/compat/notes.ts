@@ -22,6 +22,11 @@ export const compatNotes = [
     'a parent directory with the job that you own, that is not your home directory, and that ' +
     'contains no installed software. Otherwise, set the top-level directory explicitly, with an ' +
     'empty .gridnodeignore file or with GRIDNODE_SHARE.',
+  'Images and remote data. sbatch --container-image (pyxis) and --container run the job in an ' +
+    'image. All batch commands honor #GRID --image, --in URL, --in data:NAME, --each and --out-to. ' +
+    'The directory of such a job is not rescanned. With per-task or read-only files or --out-to, ' +
+    'files that a task deletes are not deleted locally. With --out-to, only the standard streams ' +
+    'are copied back.',
   'Pilot jobs. Long jobs that run many small ones, such as parsl and dask workers, see files ' +
     'as they were when the long job started, and their files are copied back when it finishes. ' +
     'Return values are not affected. The workers connect back to the client over the network. ' +

@@ -8,6 +8,7 @@ import {
   commandLines,
   namedEnvironmentWarnings,
   ownSoftwareFix,
+  remoteDataFix,
   siteDirectoryWarnings,
   submissionWarnings,
   type ScriptLine,
@@ -36,6 +37,9 @@ export interface JobFiles {
 export const systemDirectories =
   /^\/(bin|boot|dev|etc|lib|lib32|lib64|libx32|proc|run|sbin|sys|usr)(\/|$)/
 
+/** The directories in which images commonly have their software. */
+const imageDirectories = /^\/(app|gnu|nix|opt|srv|var)(\/|$)/
+
 const warningsMax = 10
 const wordsMax = 10_000
 const helpersMax = 20
@@ -50,6 +54,7 @@ const changesDirectory =
 /** Returns the warnings for standard error, without the program name. */
 export function pathWarnings(job: JobFiles): readonly string[] {
   const sources = [{ name: '', text: job.script }]
+  const hasSoftware = job.staysHome || job.hasImage === true
   const seen = new Set<string>()
   const found: string[] = []
   const reported = new Set<string>()
@@ -64,9 +69,9 @@ export function pathWarnings(job: JobFiles): readonly string[] {
     }
     const warnings: ScriptWarning[] = [
       ...siteDirectoryWarnings(lines, (variable) => isOwnDirectory(job, variable)),
-      ...(job.staysHome ? [] : namedEnvironmentWarnings(lines)),
+      ...(hasSoftware ? [] : namedEnvironmentWarnings(lines)),
       ...submissionWarnings(lines),
-      ...(job.staysHome ? [] : homeSoftwareWarnings(lines, job.env['HOME'])),
+      ...(hasSoftware ? [] : homeSoftwareWarnings(lines, job.env['HOME'])),
       ...named.flatMap((one) => {
         const why = missingReason(job, one)
         return why === undefined ? [] : { line: one.line, text: `${one.word} ${why}` }
@@ -130,9 +135,11 @@ function namedPaths(
 }
 
 function missingReason(job: JobFiles, { word: one, path, status }: NamedPath): string | undefined {
-  const { root, directory } = job
+  const { root, directory, hasImage = false } = job
   const isAbsoluteWord = isAbsolute(one)
-  if (isAbsoluteWord && (job.staysHome || isEverywhere(path, status))) return undefined
+  // A task in an image does not see the site's directories, even at its home.
+  const isThere = hasImage ? imageDirectories.test(path) : job.staysHome
+  if (isAbsoluteWord && (isThere || isEverywhere(path, status))) return undefined
   const isVisible =
     root === undefined ? !isAbsoluteWord && isInside(path, directory) : isInside(path, root)
   if (isVisible && (!status || path === directory || job.isSent(path))) return undefined
@@ -141,14 +148,14 @@ function missingReason(job: JobFiles, { word: one, path, status }: NamedPath): s
       ? `is not sent with the job; add --in ${one}`
       : 'is not sent with the job'
   }
-  if (isSoftware(path, '/')) return softwareText
+  if (isSoftware(path, '/')) return hasImage && isAbsoluteWord ? undefined : softwareText
   // A path that exists only at another site, such as that site's software, is not an error.
   if (isAbsoluteWord && !status && !hasParentHere(path)) return undefined
+  const atHome = hasImage ? '' : ', or run the job at this site with --place home'
   return status?.isFile()
-    ? "is not sent with the job; copy it into the job's directory, or run the job at this site " +
-        'with --place home'
+    ? `is not sent with the job; copy it into the job's directory, ${hasImage ? 'or ' : ''}${remoteDataFix}${atHome}`
     : "is outside the job's directory: its contents are not sent, and files written to it are " +
-        'not returned'
+        `not returned; for input data, ${remoteDataFix}`
 }
 
 function isEverywhere(path: string, status: Stats | undefined): boolean {

@@ -22,8 +22,8 @@ export async function preflight(
   options: JobOptions,
 ): Promise<Preflight> {
   const { notify, notifyTo } = options
-  // The daemon needs only the modules that the script loads.
-  const script = loadedModules(document.script)
+  // The daemon needs only the modules that the script loads. An image does not use a site's modules.
+  const script = loadedModules(options.image === undefined ? document.script : '')
     .map((name) => `module load ${name}\n`)
     .join('')
   try {

@@ -23,7 +23,7 @@ export async function reportVariables(
       withheld.unfit,
       (names) => `variables not sent (too large or invalid name): ${names}`,
     ),
-    ...(options.place === 'home' ? [] : softwareNotes(sent, root)),
+    ...(options.place === 'home' || options.image !== undefined ? [] : softwareNotes(sent, root)),
   ]
   if (lines.length === 0) return
   await terminal.err.write(lines.map((line) => `gridnode: ${printable(line)}\n`).join(''))
@@ -44,12 +44,13 @@ function softwareNotes(sent: ReadonlyMap<string, string>, root: string | undefin
   return [
     ...listed(
       modules,
-      (names) => `another site loads its own modules for ${names}; select sites with --require`,
+      (names) =>
+        `another site loads its own modules for ${names}; select sites with --require, or use --image`,
     ),
     ...outside.map(
       (path) =>
         `the active environment ${path} is not used at another site; ` +
-        "activate one that is in the job's directory, or use --place home",
+        "activate one that is in the job's directory, or use --image or --place home",
     ),
   ]
 }

@@ -91,6 +91,6 @@ export function moduleWarning(
       : `select sites with --require '${requirement}'`
   return (
     `'module load' may fail at ${names}, where the published software lacks ` +
-    `${missing.join(' or ')}; ${fix}`
+    `${missing.join(' or ')}; use an image (--image), or ${fix}`
   )
 }

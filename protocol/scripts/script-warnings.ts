@@ -24,8 +24,9 @@ const namedEnvironment = /\b(?:conda|mamba|micromamba|source)\s+activate\s+([\w]
 const submitCommand = /(?:^|[;&|(`]|\b(?:then|else|do)\s)\s*(sbatch|qsub|qresub|bsub)(?:\s|$)/
 
 export const ownSoftwareFix =
-  "put the environment in the job's directory, select sites that have the software with " +
-  '--require, or run the job here with --place home'
+  "use an image that contains it (--image), put the environment in the job's directory, select " +
+  'sites that have the software with --require, or run the job here with --place home'
+export const remoteDataFix = "use --in URL or a site's data set (--in data:NAME)"
 
 /** Returns the lines of a script without comments and directives. */
 export function commandLines(script: string): readonly ScriptLine[] {
@@ -54,7 +55,7 @@ export function siteDirectoryWarnings(
       text:
         `${name === 'HOME' ? '$HOME (~)' : `$${name}`} is a different directory at the site ` +
         'that runs the job: it does not contain your files, and files written to it are not ' +
-        "returned; keep inputs and results in the job's directory",
+        `returned; keep inputs and results in the job's directory, or ${remoteDataFix}`,
     })
   }
   for (const { line, text } of lines) {

@@ -10,6 +10,7 @@ import {
   readDirectives,
 } from '../../protocol/scripts/directives.ts'
 import { layoutError } from '../../protocol/scripts/options/node-layout.ts'
+import { dataOptionTargets } from './data-option-targets.ts'
 import { demand } from './demand.ts'
 import type { Target } from './target.ts'
 
@@ -25,6 +26,7 @@ echo hello
 `
 
 export const scriptTargets: readonly Target[] = [
+  ...dataOptionTargets,
   {
     name: 'scripts',
     cost: 4,

@@ -2,10 +2,12 @@
 // resolves those options is loaded only for jobs that use them.
 
 import { resolve } from 'node:path'
+import type { NodeInfo } from '../../../node/http/api/jobs.ts'
 import type { OptionLayers } from '../../../protocol/scripts/explain-rows.ts'
 import { hasDataSyntax } from '../../../protocol/scripts/options/data-options.ts'
 import type { InputOption, JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
+import { CommandFailure, failure } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
 import { nameOf, type PlacedInput } from '../inputs.ts'
 import type { Work } from '../job-script.ts'
@@ -42,10 +44,10 @@ export function inputNames({ local, data }: JobInputs): string[] {
 
 /** If the result has a local image, the caller closes it. */
 export async function resolveInputs(
-  { terminal }: Context,
+  context: Context,
   request: Omit<DataRequest, 'inputs'>,
 ): Promise<JobInputs> {
-  const { options } = request
+  const [{ terminal }, { options }] = [context, request]
   const from = request.directoryOf('inputs')
   const isOrdinary = (input: InputOption): boolean =>
     !input.source &&
@@ -59,6 +61,7 @@ export async function resolveInputs(
   if (inputs.length === 0 && each === undefined && image === undefined && !outTo) {
     return { options, local }
   }
+  await requireDataSupport(context)
   const { resolveData } = await import('./resolve-data.ts')
   const data = await resolveData(terminal, { ...request, inputs })
   for (const text of data.notes) await terminal.err.write(`${printable(text)}\n`)
@@ -68,4 +71,22 @@ export async function resolveInputs(
     local: [...local, ...data.local],
     data,
   }
+}
+
+/** An older daemon would reject the job as malformed, and only after the upload. */
+async function requireDataSupport({ client }: Context): Promise<void> {
+  let info: NodeInfo
+  try {
+    info = await client().get<NodeInfo>('/v1/info')
+  } catch (error) {
+    // `explain` and a dry run need no daemon. Other commands fail at their next request.
+    if (error instanceof CommandFailure) return
+    throw error
+  }
+  if (info.acceptsData) return
+  throw failure(
+    'unsupported',
+    `the daemon (version ${printable(info.version)}) does not support images, remote inputs or ` +
+      'per-task inputs; ask the administrator to upgrade and restart it',
+  )
 }

@@ -70,6 +70,7 @@ export const siteEndpoints = [
         peersKnown: (tables.get('members')?.size ?? 1) - 1,
         ...(whole && { node: whole }),
         ...(logins.others === 'all' && { showsAllJobs: true }),
+        acceptsData: true,
         ...(self.tellsOwners === true && { tellsOwners: true }),
         ...(held && { quarantine: alarmText(held.peer, held.detail) }),
         ...(drained && { drained }),

@@ -41,6 +41,8 @@ export interface NodeInfo {
   readonly node?: { readonly cores: number; readonly memoryMib: number }
   /** Present if the site can send notifications to job owners. */
   readonly tellsOwners?: true
+  /** Present if the daemon accepts jobs with a `data` key. */
+  readonly acceptsData?: true
   /** All users may read all jobs: `console.others` is "all". */
   readonly showsAllJobs?: true
   /** Why the daemon has stopped issuing statements, and what the operator must do. */

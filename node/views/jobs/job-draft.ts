@@ -87,8 +87,9 @@ export function readDraft(draft: Draft, context: DraftContext): DraftResponse {
     words: option === 'note' ? why : `${option} is ignored: ${why}`,
   }))
   const lines = commandLines(draft.script)
-  const warnings = [siteDirectoryWarnings, namedEnvironmentWarnings, submissionWarnings].flatMap(
-    (check) => check(lines),
+  const software = merged.image === undefined ? [namedEnvironmentWarnings] : []
+  const warnings = [siteDirectoryWarnings, ...software, submissionWarnings].flatMap((check) =>
+    check(lines),
   )
   for (const { line, text } of warnings) notes.push({ line, words: text })
   const { dialect } = directives

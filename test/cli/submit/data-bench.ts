@@ -33,7 +33,7 @@ export async function dataBench(
     ...routes,
   })
   const cwd = ctx.tmp()
-  const env = { PATH: process.env['PATH'] ?? '', ...variables }
+  const env = { HOME: ctx.tmp(), PATH: process.env['PATH'] ?? '', ...variables }
   const command = (name: string, ...args: readonly string[]) =>
     run(ctx, [name, '--dir', node.directory, ...args], { cwd, env })
   const bytesOf = (chunks: readonly string[]): Buffer =>

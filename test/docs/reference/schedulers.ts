@@ -63,6 +63,7 @@ export const schedulers: Readonly<Record<Dialect, Scheduler>> = {
       '--licenses=matlab:2', '--dependency=afterok:1042', '--begin=now+2hours',
       '--deadline=now+2days', '--output=out-%j.txt', '--error=err-%j.txt', '--chdir=/scratch/count',
       '--export=ALL', '--export=STEP=2', '--export=NONE', '--signal=B:USR1@60',
+      '--container-image=registry.example/bio/bwa:0.7', '--container=bundle',
       '--input=none', '--input=in.txt',
       '--mail-type=END', '--open-mode=append', '--exclusive', '--constraint=haswell', '--time=0',
     ],

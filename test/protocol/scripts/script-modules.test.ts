@@ -21,7 +21,8 @@ t('the warning names the sites, the modules and a fix that can work', () => {
   const script = 'module load gcc Open-MPI/4'
   const full = { site: 'a.example', attributes: ['software_gcc', 'software_open_mpi'] }
   const partial = { site: 'b.example', attributes: ['software_gcc'] }
-  const start = "'module load' may fail at b.example, where the published software lacks Open-MPI; "
+  const start =
+    "'module load' may fail at b.example, where the published software lacks Open-MPI; use an image (--image), or "
   assert.equal([moduleWarning(script, []), moduleWarning(script, [full])], [undefined, undefined])
   assert.equal(
     moduleWarning(script, [full, partial]),

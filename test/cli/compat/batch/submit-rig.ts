@@ -61,7 +61,7 @@ export async function openRig(ctx: Context): Promise<Rig> {
   }
   const trees = {
     'GET /v1/batch': () => ({ json: rowsOf() }),
-    'GET /v1/info': () => ({ json: { site: 'a.example' } }),
+    'GET /v1/info': () => ({ json: { site: 'a.example', acceptsData: true } }),
   }
   const leftBy = (task: string | undefined): Files => [rig.left ?? []].flat()[Number(task)] ?? {}
   const rowsOf = (): unknown[] => {
