@@ -109,6 +109,7 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
   const counters = (): Readonly<Record<string, number>> => ({
     ...Object.fromEntries((loop.tables.get('counters') ?? new Map()) as Map<string, number>),
     ...network.counters(),
+    ...core.data.counters.all(),
   })
   const metrics = openSiteMetrics({
     self: () => current.self,
@@ -121,6 +122,7 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
     driver,
     version,
     counters,
+    dataCache: core.data.cache,
     startedEpochMs,
     config: () => current.config,
   })

@@ -3,6 +3,7 @@
 import { readdir, readFile } from 'node:fs/promises'
 import type { Self } from '../../protocol/machine/model/tables.ts'
 import type { Config } from '../config/config.ts'
+import type { DataCache } from '../data/interface.ts'
 import { startMonitor } from '../http/monitor.ts'
 import type { Loop } from '../loop/loop.ts'
 import type { MeasuredDriver } from '../scheduler/measured-driver.ts'
@@ -31,6 +32,7 @@ export interface SiteMetricsParts {
   readonly version: string
   readonly startedEpochMs: number
   config(): Config
+  readonly dataCache: Pick<DataCache, 'usage'>
   counters(): Readonly<Record<string, number>>
 }
 
@@ -74,6 +76,7 @@ export function openSiteMetrics(parts: SiteMetricsParts): SiteMetrics {
       listeners: Object.fromEntries([...listeners].map(([name, counters]) => [name, counters()])),
       consolePages: pages.count(),
       spool: { bytes: chunks.usage().bytes, bytesMax: config.staging.spoolBytesMax },
+      cache: parts.dataCache.usage(),
       diskBytesFree,
       lastBackupEpochMs: health.lastBackupEpochMs(),
       process: {

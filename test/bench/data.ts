@@ -54,12 +54,20 @@ export async function dataFigures(): Promise<Figure[]> {
       timeFigure(
         'submit to first line, 512 MiB by HTTPS with sha256 (goal: 0.71)',
         'curl, then openssl dgst',
-        await paired(rounds, () => submit('fast', 512 * mebibyte), () => curl('fast', true)),
+        await paired(
+          rounds,
+          () => submit('fast', 512 * mebibyte),
+          () => curl('fast', true),
+        ),
       ),
       timeFigure(
         'submit to first line, 128 MiB at 16 MiB/s per connection (goal: 3)',
         'curl',
-        await paired(rounds, () => submit('slow', 128 * mebibyte), () => curl('slow', false)),
+        await paired(
+          rounds,
+          () => submit('slow', 128 * mebibyte),
+          () => curl('slow', false),
+        ),
       ),
     ]
   } finally {
@@ -70,5 +78,7 @@ export async function dataFigures(): Promise<Figure[]> {
 /** Writes and syncs a file with random content, and returns its SHA-256. */
 function createFile(path: string, sizeBytes: number): string {
   const script = 'openssl rand "$1" | tee "$2" | openssl dgst -sha256 -r && sync "$2"'
-  return execFileSync('sh', ['-c', script, 'sh', String(sizeBytes), path], { encoding: 'utf8' }).slice(0, 64)
+  return execFileSync('sh', ['-c', script, 'sh', String(sizeBytes), path], {
+    encoding: 'utf8',
+  }).slice(0, 64)
 }

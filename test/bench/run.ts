@@ -11,6 +11,7 @@ const benches: Readonly<Record<string, () => Promise<Figure[]>>> = {
   audit: async () => (await import('./audit.ts')).auditFigures(),
   'audit-memory': async () => (await import('./audit.ts')).auditMemoryFigures(),
   staging: async () => (await import('./staging.ts')).stagingFigures(),
+  data: async () => (await import('./data.ts')).dataFigures(),
   submit: async () => (await import('./submit.ts')).submitFigures(),
   start: async () => (await import('./start.ts')).startFigures(),
   'image-slurm': async () => (await import('./image-slurm.ts')).imageSlurmFigures(),

@@ -7,7 +7,12 @@ import { join } from 'node:path'
 import type { NodeInfo } from '../../../node/http/api/jobs.ts'
 import { sha256, sha256Hex } from '../../../protocol/base/crypto.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
-import { startRange, startScriptedServer, type Handler, type ScriptedServer } from '../../node/data/scripted-server.ts'
+import {
+  startRange,
+  startScriptedServer,
+  type Handler,
+  type ScriptedServer,
+} from '../../node/data/scripted-server.ts'
 import { startServer } from '../../real/data/service.ts'
 import { freePort } from '../../real/free-ports.ts'
 import { gridnodeAs } from '../command.ts'
@@ -67,7 +72,6 @@ t('a transfer that is cut in the middle sends at most 1.1 of the file', async (c
   const sent = serveHalves(content, (socket) => socket.end())
   assert.equal((await ended(home, await submit(ctx, content))).state, 'done')
   assert.ok(sent() <= 1.1, `${sent()} of the file was sent`)
-  console.log('SENT', sent())
 })
 
 t('a host that is killed in the middle receives at most 1.1 of the file', async (ctx) => {
@@ -80,7 +84,6 @@ t('a host that is killed in the middle receives at most 1.1 of the file', async 
   await host.start()
   assert.equal((await ended(home, job)).state, 'done')
   assert.ok(sent() <= 1.1, `${sent()} of the file was sent`)
-  console.log('SENT', sent())
 })
 
 t('a redirect to an origin that is not allowed makes no connection', async (ctx) => {
