@@ -3,9 +3,10 @@
 import type { ResultFile } from '../../node/http/api/jobs.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
 import type { Command, Context } from '../base/command.ts'
-import { exitCodes, usageFailure } from '../base/failure.ts'
-import { jsonText, plural, table } from '../base/output.ts'
-import { fetchResults } from '../jobs/fetch-results.ts'
+import { exitCodes, failure, usageFailure } from '../base/failure.ts'
+import { jsonText, plural, printable, table } from '../base/output.ts'
+import { fetchResults, listOf, uploadsText } from '../jobs/fetch-results.ts'
+import { onlyPatterns, selectResults } from '../jobs/fetch-selection.ts'
 import { homeOf } from '../jobs/job-home.ts'
 import { unreturnedText } from '../jobs/unreturned-text.ts'
 
@@ -15,14 +16,21 @@ export const fetch: Command = {
     'Downloads the available results of a job into DIR (default: a directory named after the ' +
     'job id). Each task of an array has its own subdirectory. Standard output and standard ' +
     "error are saved as stdout and stderr, unless the script's scheduler directives name other " +
-    'files.',
+    'files. JOB[3-5] selects tasks of an array. Files that a job has uploaded with --out-to are ' +
+    'listed, but not downloaded.',
   options: {
+    only: {
+      kind: 'list',
+      value: 'PATTERN',
+      help: "only the files that match, in each task; patterns are as for 'submit --out'",
+    },
     list: { kind: 'flag', short: 'l', help: 'list the files without downloading them' },
     force: { kind: 'flag', short: 'f', help: 'overwrite existing files' },
   },
   examples: [
     ['gridnode fetch 3f2a', 'download into ./3f2a91c0b7d4'],
     ['gridnode fetch 3f2a results', 'download into ./results'],
+    ["gridnode fetch '3f2a[3-5]' --only '*.csv'", 'download the CSV files of three tasks'],
     ['gridnode fetch --list 3f2a', 'list the available results'],
   ],
   run: runFetch,
@@ -32,25 +40,45 @@ async function runFetch(context: Context): Promise<number> {
   const { args, terminal, json } = context
   const [jobArg, into, ...more] = args.words
   if (more.length > 0) throw usageFailure(`expected JOB and DIR, got ${args.words.join(' ')}`)
+  const patterns = onlyPatterns(args.list('only'))
   const home = await homeOf(context, jobArg)
   const { job } = home
-  if (args.flag('list')) return listResults(context, await home.results(false))
+  const { files: listed, unmatched } = selectResults(await listOf(home), home, patterns)
+  const code = unmatched.length > 0 ? exitCodes.failed : exitCodes.done
+  const errors = unmatched
+    .map(
+      (pattern) =>
+        `gridnode: --only '${printable(pattern)}' matches no result of job ${job}; see '${context.suggest('fetch', '--list', job)}'\n`,
+    )
+    .join('')
+  if (args.flag('list')) {
+    const files = listed.filter((file) => !file.directory)
+    if (json || files.length > 0 || errors === '') await listResults(context, files)
+    await terminal.err.write(errors)
+    return code
+  }
+  if (listed.length === 0 && errors !== '')
+    throw failure('no_match', errors.replaceAll('gridnode: ', '').trimEnd())
   const target = into ?? job
   const fetched = await fetchResults(context, home, {
     detail: home.detail,
+    listed,
     into: target,
     force: args.flag('force'),
   })
   const text =
     fetched.files === 0
-      ? `job ${job} has no results yet; see '${context.suggest('status', job)}'\n`
+      ? fetched.uploads
+        ? ''
+        : `job ${home.name.tasks === undefined ? job : `${job}[${home.name.tasks}]`} has no results yet; see '${context.suggest('status', job)}'\n`
       : `${plural(fetched.files, 'file')}, ${formatBytes(fetched.sizeBytes)}, in ${target}\n`
-  await terminal.out.write(json ? jsonText({ job, ...fetched }) : text)
+  await terminal.out.write(json ? jsonText({ job, ...fetched }) : text + uploadsText(fetched))
   if (!json) await terminal.err.write(unreturnedText(context, home.detail))
-  return exitCodes.done
+  await terminal.err.write(errors)
+  return code
 }
 
-async function listResults(context: Context, files: readonly ResultFile[]): Promise<number> {
+async function listResults(context: Context, files: readonly ResultFile[]): Promise<void> {
   const { terminal, json, style } = context
   const text =
     files.length === 0
@@ -60,12 +88,11 @@ async function listResults(context: Context, files: readonly ResultFile[]): Prom
             { title: 'SIZE', align: 'right' },
             { title: 'FILE', shrinkTo: 30 },
           ],
-          files.map(({ path, sizeBytes, executable }) => [
+          files.map(({ path, sizeBytes, executable, url }) => [
             formatBytes(sizeBytes),
-            `${path}${executable ? '*' : ''}`,
+            url ?? `${path}${executable ? '*' : ''}`,
           ]),
           { width: terminal.out.columns(), style },
         )
   await terminal.out.write(json ? jsonText(files) : text)
-  return exitCodes.done
 }

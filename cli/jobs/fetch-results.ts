@@ -6,11 +6,13 @@ import { createReadStream, existsSync, statSync } from 'node:fs'
 import { mkdir, open, rename, rm, utimes, writeFile } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import type { JobDetail, ResultFile } from '../../node/http/api/jobs.ts'
+import { uploadedText, type Uploads } from '../../protocol/rules/jobs/data/upload-text.ts'
 import { utimeOf } from '../../protocol/rules/jobs/file-attributes.ts'
 import { pathErrorOf } from '../../protocol/rules/jobs/manifest.ts'
 import { namesSite, streamPaths, type StreamPaths } from '../../protocol/rules/jobs/output-paths.ts'
 import type { Context } from '../base/command.ts'
 import { CommandFailure, exitCodes, failure } from '../base/failure.ts'
+import { printable } from '../base/output.ts'
 import { liveLine, transferText } from '../base/progress.ts'
 import { fetchSmall, inBundles, isSmall, truncatedError } from './fetch-small.ts'
 import type { JobReader } from './job-home.ts'
@@ -21,6 +23,8 @@ const concurrentFetches = 8
 
 export interface Fetch {
   readonly detail: JobDetail
+  /** The results to download. The default is all of them. */
+  readonly listed?: readonly ResultFile[]
   readonly into: string
   readonly force: boolean
 }
@@ -29,6 +33,8 @@ export interface Fetched {
   readonly directory: string
   readonly files: number
   readonly sizeBytes: number
+  /** The selected files that are at the job's `out_to` URL, and were not downloaded. */
+  readonly uploads?: Uploads
 }
 
 export async function fetchResults(
@@ -37,9 +43,12 @@ export async function fetchResults(
   fetch: Fetch,
 ): Promise<Fetched> {
   const directory = resolve(terminal.cwd, fetch.into)
-  const listed = await listOf(job)
-  const found = listed.filter((file) => !file.directory)
-  const { detail } = fetch
+  const { detail, listed = await listOf(job) } = fetch
+  const found = listed.filter((file) => !file.directory && file.url === undefined)
+  const uploaded = listed.filter((file) => file.url !== undefined)
+  const bytes = uploaded.reduce((sum, file) => sum + file.sizeBytes, 0)
+  const url = uploaded.length > 0 ? detail.uploads?.url : undefined
+  const uploads = url !== undefined && { url, files: uploaded.length, bytes }
   const rows =
     detail.streams && namesSite({ ...detail.streams, ...detail })
       ? await taskRowsOf(job, detail)
@@ -63,8 +72,8 @@ export async function fetchResults(
     for (const { path } of listed.filter((file) => file.directory)) {
       if (!pathErrorOf(path)) await mkdir(join(directory, path), { recursive: true })
     }
-    const onBytes = (bytes: number): void => {
-      done += bytes
+    const onBytes = (more: number): void => {
+      done += more
       line.show(transferText('fetching', done, sizeBytes))
     }
     // Files with the same target are written sequentially.
@@ -108,11 +117,16 @@ export async function fetchResults(
   }
   // Two streams with the same target count as one file.
   const written = new Set(files.map(({ target }) => target))
-  return { directory, files: written.size, sizeBytes }
+  return { directory, files: written.size, sizeBytes, ...(uploads && { uploads }) }
+}
+
+/** Returns a line that states where the uploaded files are, or '' if there are none. */
+export function uploadsText({ uploads }: Fetched): string {
+  return uploads ? `${printable(uploadedText(uploads))}\n` : ''
 }
 
 /** Lists the results. A daemon that runs an older version cannot report empty directories. */
-async function listOf(job: JobReader): Promise<readonly ResultFile[]> {
+export async function listOf(job: JobReader): Promise<readonly ResultFile[]> {
   return job.results(true).catch((error: unknown) => {
     if (error instanceof CommandFailure && error.code === 'malformed') return job.results(false)
     throw error

@@ -11,6 +11,7 @@ import {
 import { formatRanges, rangesOf } from '../../protocol/base/ranges.ts'
 import { formatBytes, formatDuration } from '../../protocol/base/units.ts'
 import { ceilingsText } from '../../protocol/rules/jobs/constraints.ts'
+import { uploadedText } from '../../protocol/rules/jobs/data/upload-text.ts'
 import { isCountsNote } from '../../protocol/rules/jobs/legacy-reasons.ts'
 import { outputsText } from '../../protocol/rules/jobs/output-names.ts'
 import { wrap, type Context } from '../base/command.ts'
@@ -131,6 +132,7 @@ function detailText(context: Context, detail: JobDetail): string {
   if (detail.requirements !== '') fact('requires', detail.requirements)
   if (detail.inputsBytes > 0) fact('inputs', formatBytes(detail.inputsBytes))
   if (detail.outputs.length > 0) fact('outputs', outputsText(detail.outputs))
+  if (detail.uploads) fact('uploads', uploadedText(detail.uploads))
   const restarts = Math.max(0, ...detail.taskRows.map((row) => row.restarts ?? 0))
   if (restarts > 0)
     fact('requeued', `${plural(restarts, 'time')}, with the files of the previous run`)

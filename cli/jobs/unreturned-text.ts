@@ -1,6 +1,7 @@
 // Formats the files that a job's tasks left at their hosts, for `status`, `fetch` and `--wait`.
 
 import type { JobDetail } from '../../node/http/api/jobs.ts'
+import { uploadWarnings } from '../../protocol/rules/jobs/data/upload-text.ts'
 import { unreturnedWarnings } from '../../protocol/rules/jobs/unreturned-text.ts'
 import { wrap, type Context } from '../base/command.ts'
 import { printable } from '../base/output.ts'
@@ -8,7 +9,7 @@ import { printable } from '../base/output.ts'
 /** Returns text that ends in a newline, or '' if there are no such files. */
 export function unreturnedText({ terminal }: Context, detail: JobDetail): string {
   const width = Math.min(terminal.err.columns(), 100) - 4
-  return unreturnedWarnings(detail)
+  return [...uploadWarnings(detail), ...unreturnedWarnings(detail)]
     .map((line) => `  ${wrap(`warning: ${printable(line)}`, width).join('\n    ')}\n`)
     .join('')
 }

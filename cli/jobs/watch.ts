@@ -3,6 +3,7 @@
 
 import type { JobDetail, JobEvent, JobSummary } from '../../node/http/api/jobs.ts'
 import { formatBytes, formatDuration } from '../../protocol/base/units.ts'
+import { uploadedText } from '../../protocol/rules/jobs/data/upload-text.ts'
 import { stagingText } from '../../protocol/rules/market/locality/transfer-text.ts'
 import { wrap, type Context } from '../base/command.ts'
 import { CommandFailure, exitCodes, messageOf } from '../base/failure.ts'
@@ -243,8 +244,11 @@ async function finish(context: Context, watch: Watch, summary: JobSummary): Prom
     const shown = isOutputShown ? withoutLogTails(detail) : detail
     if (!json) await terminal.err.write(failedTasksText(context, shown))
   }
-  if (summary.tasksIncomplete && !json) {
-    await terminal.err.write(unreturnedText(context, detail ?? (await job.status())))
+  if ((summary.tasksIncomplete || summary.hasUploads) && !json) {
+    const latest = detail ?? (await job.status())
+    const uploads =
+      watch.quiet || !latest.uploads?.files ? '' : `${printable(uploadedText(latest.uploads))}\n`
+    await terminal.err.write(uploads + unreturnedText(context, latest))
   }
   if (watch.fetchInto !== undefined) {
     const fetched = await fetchResults(context, job, {

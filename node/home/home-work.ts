@@ -17,6 +17,7 @@ import { loadPackedTree, packingOf, retainTree } from '../staging/stored-tree.ts
 import { fetchTree, type TransferProgress } from '../staging/transfer.ts'
 import { messageOf } from '../system/failure.ts'
 import type { Logger } from '../system/logger.ts'
+import { inheritedListChunks } from './inherited-sources.ts'
 import { resultPieces } from './job-pieces.ts'
 
 export interface HomeParts {
@@ -86,9 +87,10 @@ export async function fetchResult(
         onProgress: (progress) => parts.onProgress(job, host, progress),
       })
     }
-    const result = { tree: treeHash, bytes: known?.report?.tree_bytes ?? 0 }
-    const key = get(parts.loop.tables, 'jobNotes', job)?.document.key ?? ''
-    const pieces = await resultPieces(parts.store, result, key)
+    const bytes = (known?.report?.tree_bytes ?? 0) + (known?.report?.upload?.bytes ?? 0)
+    const document = get(parts.loop.tables, 'jobNotes', job)?.document
+    const result = { tree: treeHash, task, bytes }
+    const pieces = document ? await resultPieces(parts.store, result, document) : []
     parts.loop.push({ kind: 'resultTaken', ...ids, ...(pieces.length > 0 && { pieces }) })
   } catch (error) {
     if (signal.aborted) return
@@ -134,6 +136,7 @@ export async function releaseInputs(parts: HomeParts, job: JobId): Promise<void>
     const lists = new Set<Hash>()
     for (const tree of inputTrees(viewOf(loop.tables), job)) {
       for (const hash of await packingOf(store, tree)) lists.add(hash)
+      for (const hash of await inheritedListChunks(store, tree)) lists.add(hash)
     }
     return store.narrow(inputsOwner(job), lists)
   }

@@ -1,6 +1,6 @@
 // Builds the inputs of a job that inherits files, at its home: merges the outputs of earlier jobs
 // into the tree that the owner submitted (protocol/rules/jobs/inherit.ts). All chunks are already
-// stored; only the manifest is new.
+// stored; only the manifest and the list of inherited sources are new.
 
 import { posix } from 'node:path'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
@@ -13,6 +13,18 @@ import {
 } from '../../protocol/machine/home/inherited-inputs.ts'
 import { documentNow } from '../../protocol/machine/model/current-job.ts'
 import type { Effect } from '../../protocol/machine/model/effects.ts'
+import {
+  decodeDataList,
+  encodeDataList,
+  isDataPath,
+} from '../../protocol/rules/jobs/data/data-list.ts'
+import {
+  inheritedDataOf,
+  splitPlaceholders,
+  withoutDataDirectory,
+  withPlaceholders,
+} from '../../protocol/rules/jobs/data/inherited-sources.ts'
+import { inheritedListPath, type SourceEntry } from '../../protocol/rules/jobs/data/uploads.ts'
 import { openInheritance, type Past } from '../../protocol/rules/jobs/inherit.ts'
 import {
   describeStageRefusal,
@@ -29,10 +41,12 @@ import {
 } from '../../protocol/rules/jobs/output-patterns.ts'
 import { get, viewOf } from '../loop/tables.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
+import { storeGeneratedFile, withFiles } from '../staging/generated-file.ts'
 import { StagingError } from '../staging/staging-error.ts'
 import { loadTree, storeTree } from '../staging/stored-tree.ts'
 import { messageOf } from '../system/failure.ts'
 import { inputsOwner, type HomeParts } from './home-work.ts'
+import { inheritedSources, uploadsOf } from './inherited-sources.ts'
 import { loadPieces } from './job-pieces.ts'
 
 type LayInputs = Extract<Effect, { kind: 'layInputs' }>
@@ -60,7 +74,7 @@ export async function mergeInputs(
     const sent = await trees.of(parseHash(document.inputs) ?? '')
     const inheritance = openInheritance()
     if (previous !== undefined) {
-      const previousInputs = await trees.of(previous)
+      const previousInputs = await trees.merged(previous)
       const outputs = allFiles.ok ? allFiles.value : []
       inheritance.add({
         job,
@@ -77,8 +91,10 @@ export async function mergeInputs(
         job: one.job,
         ...inheritedFrom(loop.tables, one),
         sent: await trees.of(one.sent),
-        given: await trees.of(one.given),
-        left: await withStreams(store, loop.tables, one),
+        given: await (one.given === one.sent || !isMerged(loop.tables, one)
+          ? trees.of(one.given)
+          : trees.merged(one.given)),
+        left: await withStreams(store, loop.tables, one, await resultsOf(store, loop.tables, one)),
       })
     }
     const merged = inheritance.over(sent)
@@ -86,19 +102,68 @@ export async function mergeInputs(
       const detail = describeStageRefusal(merged.refusal)
       return loop.push({ kind: 'inputsNotLaid', ...ids, permanent: true, detail })
     }
-    const { manifest, past } = merged.value
+    const { past } = merged.value
+    const { manifest: stored, sources } = splitPlaceholders(merged.value.manifest)
+    const manifest = withFiles(stored, [
+      ...(await ownDataFiles(store, parseHash(document.inputs))),
+      ...(sources.length > 0 ? [await storeSourceList(store, sources)] : []),
+    ])
     const tree = await storeTree(store, manifest, inputsOwner(job))
     const inputs = { tree, bytes: packedSizeOf(manifest) }
     const from = withParentOutputs(previous === undefined ? [] : (known?.from ?? []), left)
-    const pieces = await loadPieces(store, tree, document.key)
-    loop.push({ kind: 'inputsLaid', ...ids, inputs, past, from, ...(pieces && { pieces }) })
+    const pieces = await loadPieces(store, tree, document.key, sources)
+    loop.push({
+      kind: 'inputsLaid',
+      ...ids,
+      inputs,
+      past,
+      from,
+      ...(pieces && { pieces }),
+      ...(sources.length > 0 && { sources: inheritedDataOf(sources) }),
+    })
   } catch (error) {
     if (signal.aborted) return
     const detail = messageOf(error)
     logger.warn('cannot merge inherited inputs', { job, error: detail })
-    const permanent = error instanceof StagingError && error.code === 'TREE_TOO_LARGE'
+    const permanent =
+      error instanceof StagingError && ['TREE_TOO_LARGE', 'TREE_REFUSED'].includes(error.code)
     loop.push({ kind: 'inputsNotLaid', ...ids, permanent, detail })
   }
+}
+
+/** Only a tree that the home has merged can have inherited sources; a submitted one cannot. */
+function isMerged(tables: HomeParts['loop']['tables'], { job }: ParentOutput): boolean {
+  return get(tables, 'inherited', job)?.inputs !== undefined
+}
+
+/** [INHERIT-6] Returns the job's own data list and local image. */
+async function ownDataFiles(store: ChunkStore, sent: Hash | undefined): Promise<ManifestFile[]> {
+  const { files } = sent ? (await loadTree(store, sent)).manifest : emptyManifest
+  return files.filter(({ path }) => isDataPath(path) && path !== inheritedListPath)
+}
+
+/** @throws TREE_TOO_LARGE if a host would reject the list, for example for the length of a URL */
+function storeSourceList(
+  store: ChunkStore,
+  entries: readonly SourceEntry[],
+): Promise<ManifestFile> {
+  const bytes = encodeDataList({ entries })
+  const checked = decodeDataList(bytes)
+  if (checked.ok) return storeGeneratedFile(store, inheritedListPath, bytes)
+  const detail = `cannot list the uploaded files: ${checked.refusal.detail}`
+  throw new StagingError('TREE_TOO_LARGE', detail)
+}
+
+/** Returns the result files of a task, including those that its host has uploaded. */
+async function resultsOf(
+  store: ChunkStore,
+  tables: HomeParts['loop']['tables'],
+  { job, task, left }: ParentOutput,
+): Promise<Manifest> {
+  const { manifest } = await loadTree(store, left)
+  const document = get(tables, 'jobNotes', job)?.document
+  const uploads = document ? await uploadsOf(store, { document, task, manifest }) : []
+  return withPlaceholders(withoutDataDirectory(manifest), uploads)
 }
 
 function inheritedFrom(
@@ -107,8 +172,9 @@ function inheritedFrom(
 ): { readonly outputs: readonly OutputPattern[]; readonly past: Past } {
   const document = get(tables, 'jobNotes', job)?.document
   // The results of such a job omit unchanged inputs, so a missing file was not necessarily deleted.
+  // Neither do the results of a job with a data list have its read-only or other tasks' inputs.
   const outputs = parseOutputPatterns(
-    !document || returnsChangedFiles(document) ? [] : document.outputs,
+    !document || document.data || returnsChangedFiles(document) ? [] : document.outputs,
   )
   const past = get(tables, 'inherited', job)?.past ?? []
   return { outputs: outputs.ok ? outputs.value : [], past }
@@ -121,9 +187,9 @@ function inheritedFrom(
 async function withStreams(
   store: ChunkStore,
   tables: HomeParts['loop']['tables'],
-  { job, task, site, left }: ParentOutput,
+  { job, task, site }: ParentOutput,
+  manifest: Manifest,
 ): Promise<Manifest> {
-  const { manifest } = await loadTree(store, left)
   const document = get(tables, 'jobNotes', job)?.document
   if (document?.seen_at === undefined || !document.streams || !document.dialect) return manifest
   const { seen_at: root, name, user, dialect, streams } = document
@@ -177,17 +243,22 @@ async function concatenate(
   return { path, executable: 0, sizeBytes, chunks }
 }
 
-function openTreeCache(store: ChunkStore): { of(tree: Hash | ''): Promise<Manifest> } {
-  const cache = new Map<Hash, Manifest>()
-  return {
-    async of(tree) {
-      if (tree === '') return emptyManifest
-      const known = cache.get(tree)
-      if (known) return known
-      const { manifest } = await loadTree(store, tree)
-      cache.set(tree, manifest)
-      if (cache.size > cachedTreesMax) cache.delete(cache.keys().next().value!)
-      return manifest
-    },
+/** Loads input trees without their data directory. `merged` adds the inherited sources. */
+function openTreeCache(
+  store: ChunkStore,
+): Record<'of' | 'merged', (tree: Hash | '') => Promise<Manifest>> {
+  const cache = new Map<string, Manifest>()
+  const load = async (tree: Hash | '', hasSources: boolean): Promise<Manifest> => {
+    if (tree === '') return emptyManifest
+    const key = `${tree} ${hasSources}`
+    const known = cache.get(key)
+    if (known) return known
+    const { manifest } = await loadTree(store, tree)
+    const sources = hasSources ? await inheritedSources(store, manifest) : []
+    const files = withPlaceholders(withoutDataDirectory(manifest), sources)
+    cache.set(key, files)
+    if (cache.size > cachedTreesMax) cache.delete(cache.keys().next().value!)
+    return files
   }
+  return { of: (tree) => load(tree, false), merged: (tree) => load(tree, true) }
 }

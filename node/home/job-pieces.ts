@@ -9,6 +9,7 @@ import {
   decodeDataList,
   type DataList,
 } from '../../protocol/rules/jobs/data/data-list.ts'
+import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import type { Manifest } from '../../protocol/rules/jobs/manifest.ts'
 import {
   piecesOf,
@@ -20,26 +21,37 @@ import { largeBytesMin } from '../../protocol/rules/market/locality/staged.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { StagingError } from '../staging/staging-error.ts'
 import { loadTree } from '../staging/stored-tree.ts'
+import { uploadsOf } from './inherited-sources.ts'
 
-/** `owner` is the key of the job's owner. */
+/** `owner` is the key of the job's owner. `inherited` are the sources of a merged tree. */
 export async function loadPieces(
   store: ChunkStore,
   tree: Hash,
   owner: string,
+  inherited: DataList['entries'] = [],
 ): Promise<JobPieces | undefined> {
   const manifest = await manifestOf(store, tree)
-  return manifest && piecesOf({ manifest, dataList: await listOf(store, manifest), owner })
+  if (!manifest) return undefined
+  const own = await listOf(store, manifest)
+  const dataList = { ...own, entries: [...(own?.entries ?? []), ...inherited] }
+  return piecesOf({ manifest, dataList, owner })
 }
 
-/** Returns the large files among the results of a task. */
+/** Returns the large files among the results of a task, including the uploaded ones. */
 export async function resultPieces(
   store: ChunkStore,
-  { tree, bytes }: { readonly tree: Hash; readonly bytes: number },
-  owner: string,
+  { tree, task, bytes }: { readonly tree: Hash; readonly task: number; readonly bytes: number },
+  document: JobDocument,
 ): Promise<Piece[]> {
   if (bytes < largeBytesMin) return []
-  const { files = [] } = (await manifestOf(store, tree)) ?? {}
-  return producedPieces({ files, owner }).filter((piece) => piece.bytes >= largeBytesMin)
+  const manifest = await manifestOf(store, tree)
+  if (!manifest) return []
+  const sources = await uploadsOf(store, { document, task, manifest }).catch((error: unknown) => {
+    if (error instanceof StagingError) return []
+    throw error
+  })
+  const pieces = producedPieces({ files: manifest.files, sources, owner: document.key })
+  return pieces.filter((piece) => piece.bytes >= largeBytesMin)
 }
 
 async function manifestOf(store: ChunkStore, tree: Hash): Promise<Manifest | undefined> {

@@ -1,18 +1,35 @@
 // Collects the results of a finished task at its host and reports them in one event. The operation
 // can be repeated after a crash.
 
+import { clip } from '../../protocol/base/clip.ts'
 import type { TrancheId } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { keepsCheckpoints } from '../../protocol/machine/host/records.ts'
 import { taskKey } from '../../protocol/machine/model/tables.ts'
-import { packedSizeOf, type Manifest } from '../../protocol/rules/jobs/manifest.ts'
+import {
+  uploadErrorBytesMax,
+  type UploadReport,
+} from '../../protocol/rules/jobs/data/upload-report.ts'
+import {
+  encodeUploadList,
+  inheritedListPath,
+  uploadListBytesMax,
+  uploadListPath,
+  type UploadedFile,
+} from '../../protocol/rules/jobs/data/uploads.ts'
+import {
+  packedSizeOf,
+  type Manifest,
+  type ManifestFile,
+} from '../../protocol/rules/jobs/manifest.ts'
 import { returnsChangedFiles } from '../../protocol/rules/jobs/output-names.ts'
 import { parseOutputPatterns } from '../../protocol/rules/jobs/output-patterns.ts'
 import { unreturnedOf } from '../../protocol/rules/jobs/unreturned.ts'
 import { get } from '../loop/tables.ts'
 import type { Collected, CollectOptions } from '../staging/collect.ts'
+import { storeGeneratedFile, withFiles } from '../staging/generated-file.ts'
 import { StagingError } from '../staging/staging-error.ts'
-import { loadTree } from '../staging/stored-tree.ts'
+import { loadTree, storeTree } from '../staging/stored-tree.ts'
 import { clock } from '../system/clock.ts'
 import { codeOf, messageOf } from '../system/failure.ts'
 import { endMarkers } from './foreign-scripts/own-job.ts'
@@ -24,11 +41,19 @@ import {
   type HostParts,
   type Work,
 } from './host-work.ts'
+import { UploadError, uploadOutputs } from './upload-outputs.ts'
+
+interface Results extends Collected {
+  readonly upload?: UploadReport
+  readonly uploaded?: readonly UploadedFile[]
+}
 
 const triesMax = 6
 const retryMs = 5_000
 /** Grid Engine reruns a job that exits with this code; see sge_shepherd(8). */
 const gridEngineRequeueCode = 99
+/** A task that ended otherwise was cancelled or will run again, so it must not replace objects. */
+const uploadedEnds: readonly string[] = ['exited', 'walltime', 'memory']
 const problemsLoggedMax = 20
 const noInputs: Manifest = { files: [], directories: [] }
 
@@ -43,14 +68,12 @@ export async function collectTask(
   const { tranche, document } = work
   const ids = { tranche: id, task }
   try {
-    const directory = parts.workspace.directory(id, task)
     const how = await requestedEnd(parts, work, task)
     const isRequeued = how === 'requeued'
     const staged = dataDirectoryOf(parts, work)
-    const collected = await collectWithinLimits(
+    const collected = await collectResults(
       parts,
-      directory,
-      isRequeued ? ['**'] : document.outputs,
+      { work, task, how },
       {
         owner: outOwner(id),
         bytesMax: parts.outputBytesMax,
@@ -64,7 +87,7 @@ export async function collectTask(
         isChangedOnly: returnsChangedFiles(document) && !isRequeued && !tranche.inputs,
       },
     )
-    const { problems, problemCount: count, overflow } = collected
+    const { problems, problemCount: count, overflow, upload } = collected
     for (const { path, problem } of problems.slice(0, problemsLoggedMax)) {
       parts.logger.warn('cannot collect an output file', { ...ids, path, problem })
     }
@@ -88,6 +111,7 @@ export async function collectTask(
       treeBytes: packedSizeOf(collected.manifest),
       missing: collected.missing.slice(0, 256),
       ...(unreturned && { unreturned }),
+      ...(upload && { upload }),
       ...(how && { how }),
     })
   } catch (error) {
@@ -95,6 +119,85 @@ export async function collectTask(
     const detail = messageOf(error)
     parts.logger.warn('collecting results failed', { ...ids, error: detail })
     parts.loop.push({ kind: 'taskCollectFailed', ...ids, detail })
+  }
+}
+
+/** [PLACE-4] Uploads the outputs if the job has `out_to`. If that fails, it collects them. */
+async function collectResults(
+  parts: HostParts,
+  {
+    work,
+    task,
+    how,
+  }: { readonly work: Work; readonly task: number; readonly how: string | undefined },
+  options: CollectOptions & { readonly signal: AbortSignal },
+): Promise<Results> {
+  const { tranche, document } = work
+  const directory = parts.workspace.directory(tranche.id, task)
+  if (how === 'requeued') {
+    const checkpoint = await collectWithinLimits(parts, directory, ['**'], options)
+    // The next run needs the inherited sources, to which this directory has only links.
+    const { files } = tranche.inputs ? await inputsOf(parts, work) : noInputs
+    return extend(
+      parts,
+      work,
+      checkpoint,
+      files.filter(({ path }) => path === inheritedListPath),
+    )
+  }
+  const collect = (more: Partial<CollectOptions> = {}): Promise<Collected> =>
+    collectWithinLimits(parts, directory, document.outputs, { ...options, ...more })
+  const target = document.data?.out_to
+  const end = how ?? get(parts.loop.tables, 'hostTasks', taskKey(tranche.id, task))?.how ?? ''
+  if (!target || !uploadedEnds.includes(end)) return collect()
+  try {
+    const { signal } = options
+    let sent: readonly UploadedFile[] | undefined
+    const collected = await collect({
+      external: {
+        // The inputs of a restarted task include the outputs of its earlier runs.
+        skipsInputs: returnsChangedFiles(document) && !tranche.restarts,
+        async send(files) {
+          // The collection is repeated while the spool is full.
+          sent ??= await uploadOutputs(parts, { work, task, target, signal }, files)
+        },
+      },
+    })
+    const uploaded = sent ?? []
+    const content = encodeUploadList(uploaded)
+    if (content.length > uploadListBytesMax) {
+      throw new UploadError('upload', 'the list of the files is too large')
+    }
+    const list = await retryWhileFull(signal, () =>
+      storeGeneratedFile(parts.store, uploadListPath, content),
+    )
+    const bytes = uploaded.reduce((sum, file) => sum + file.size_bytes, 0)
+    const upload = { files: uploaded.length, bytes }
+    return { ...(await extend(parts, work, collected, [list])), upload, uploaded }
+  } catch (error) {
+    if (!(error instanceof UploadError)) throw error
+    parts.logger.warn('cannot upload the outputs; returning them to the home', {
+      tranche: tranche.id,
+      task,
+      error: error.message,
+    })
+    const upload = { files: 0, bytes: 0, error: clip(error.message, uploadErrorBytesMax) }
+    return { ...(await collect()), upload }
+  }
+}
+
+async function extend(
+  { store }: HostParts,
+  { tranche }: Work,
+  collected: Collected,
+  files: readonly ManifestFile[],
+): Promise<Collected> {
+  if (files.length === 0) return collected
+  const manifest = withFiles(collected.manifest, files)
+  return {
+    ...collected,
+    manifest,
+    treeHash: await storeTree(store, manifest, outOwner(tranche.id)),
   }
 }
 
@@ -118,7 +221,7 @@ async function requestedEnd(
 async function unmatchedFiles(
   parts: HostParts,
   work: Work,
-  { task, collected }: { readonly task: number; readonly collected: Collected },
+  { task, collected }: { readonly task: number; readonly collected: Results },
 ): Promise<readonly { readonly path: string; readonly reason: 'unmatched' }[]> {
   const directory = parts.workspace.directory(work.tranche.id, task)
   const top = await parts.workspace.inspect(directory, '', { offset: 0, bytesMax: 0 })
@@ -129,7 +232,9 @@ async function unmatchedFiles(
     [await inputsOf(parts, work), collected.manifest]
       .flatMap(({ files, directories, links = [] }) => [
         ...directories,
-        ...[...files, ...links, ...collected.problems].map(({ path }) => path),
+        ...[...files, ...links, ...collected.problems, ...(collected.uploaded ?? [])].map(
+          ({ path }) => path,
+        ),
       ])
       .map((path) => path.split('/', 1)[0]),
   )

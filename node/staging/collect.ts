@@ -19,7 +19,9 @@ import { streamNames } from '../../protocol/rules/jobs/results.ts'
 import { codeOf } from '../system/failure.ts'
 import type { ChunkStore } from './chunk-store.ts'
 import { isWithin, openAny, openDirectory, realPathOf } from './confined.ts'
+import { equalsInput, externalFile, type ExternalFile } from './external-files.ts'
 import { openOutputFilter } from './output-filter.ts'
+import { StagingError } from './staging-error.ts'
 import { storeTree } from './stored-tree.ts'
 import { openTreeBuilder, type BuiltTree, type TreeBuilder } from './tree-builder.ts'
 import { walkTree } from './walk.ts'
@@ -44,6 +46,15 @@ export interface CollectOptions {
   readonly seenAt?: string | undefined
   /** Identifies the host's own links to sources and data sets, which are not results. */
   readonly isStagedLink?: ((path: string, target: string) => boolean) | undefined
+  /** Sends the output files elsewhere. Only the streams and empty directories enter the tree. */
+  readonly external?: External | undefined
+}
+
+export interface External {
+  /** Whether unchanged inputs are collected as usual instead. */
+  readonly skipsInputs: boolean
+  /** Is called once, after the walk. The files can be opened until it returns. */
+  send(files: readonly ExternalFile[]): Promise<void>
 }
 
 export interface Collected extends BuiltTree {
@@ -64,10 +75,14 @@ export async function collectTree(
   patterns: readonly OutputPattern[],
   options: Collection,
 ): Promise<Collected> {
-  const { signal, seenAt, streams = false } = options
+  const { signal, seenAt, external, streams = false } = options
   const builder = openTreeBuilder(options)
   const filter = openOutputFilter(patterns, streams)
-  const roots = [await realPathOf(root), ...(seenAt === undefined ? [] : [seenAt])]
+  const top = { handle: root, path: await realPathOf(root) }
+  const roots = [top.path, ...(seenAt === undefined ? [] : [seenAt])]
+  const skipped = external?.skipsInputs ? options.inputs?.files : undefined
+  const inputs = new Map(skipped?.map((file) => [file.path, file]))
+  const sent: ExternalFile[] = []
   // Without patterns, the directory need not be searched.
   if (patterns.length > 0)
     await walkTree({
@@ -78,7 +93,11 @@ export async function collectTree(
         filter.takes(path, kind) || (kind === 'file' && filter.isShadowed(path)),
       async file(path, handle, stats) {
         if (filter.isShadowed(path)) return noteShadowed(builder, options, { path, stats })
-        await builder.file(path, handle, stats)
+        if (!external || (await equalsInput(handle, stats, inputs.get(path)))) {
+          await builder.file(path, handle, stats)
+        } else if (sent.push(await externalFile(top, path, handle)) > limits.filesPerManifest) {
+          throw new StagingError('TREE_TOO_LARGE', `more than ${limits.filesPerManifest} files`)
+        }
         filter.note(path, 'file')
       },
       emptyDirectory(path) {
@@ -89,11 +108,14 @@ export async function collectTree(
         if (options.isStagedLink?.(path, content)) return true
         const link = { path, target: portableTarget(path, content, roots) }
         if (!filter.takes(path, 'file') || exceedsBytes(link.target, limits.pathBytes)) return false
+        // A link is sent as a copy of its target.
+        if (external) return options.inputs?.links?.some((one) => one.path === path) ?? false
         return builder.link(link) || (seenAt !== undefined && linkDestination(link) !== undefined)
       },
       problem: (problem) => builder.problem(problem),
       signal,
     })
+  await external?.send(sent)
   if (streams) for (const name of await addStreams(root, builder)) filter.note(name, 'file')
   return storeCollected(builder, filter.missing(), options)
 }

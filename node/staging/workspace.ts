@@ -227,14 +227,14 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
       return small.place({ ...request, freeBytesMin })
     },
     async collect(directory, patterns, collectOptions) {
-      const { owner, bytesMax, streams, attributes } = collectOptions
+      const { owner, bytesMax, streams, attributes, external } = collectOptions
       const [tranche, task] = namesOf(directory)
       const globs = patterns.map(({ text }) => text)
       const request = { tranche, task: Number(task), patterns: globs }
-      const tree =
-        streams && /^\d+$/.test(task)
-          ? await small.collect({ ...request, bytesMax, attributes })
-          : undefined
+      const mayBeSmall = streams && !external && /^\d+$/.test(task)
+      const tree = mayBeSmall
+        ? await small.collect({ ...request, bytesMax, attributes })
+        : undefined
       if (tree) {
         await storePacked(store, tree, owner)
         return { ...tree, problems: [], problemCount: 0 }
@@ -242,7 +242,7 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
       const collection = { ...collectOptions, store, inputs: await collectOptions.inputs?.() }
       return opened(directory, async (handle) => {
         const params = { ...collection, ...request, directory: handle }
-        const collected = streams && /^\d+$/.test(task) && (await collectParts(small, params))
+        const collected = mayBeSmall && (await collectParts(small, params))
         return collected || collectTree(handle, patterns, collection)
       })
     },

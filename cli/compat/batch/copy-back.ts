@@ -8,6 +8,7 @@ import { appendFile } from 'node:fs/promises'
 import { basename, resolve } from 'node:path'
 import type { BatchRow, ResultTree, TreeListing } from '../../../node/http/api/batch.ts'
 import { decimalOf } from '../../../protocol/base/decimal-id.ts'
+import { uploadedText, uploadWarnings } from '../../../protocol/rules/jobs/data/upload-text.ts'
 import { pathErrorOf } from '../../../protocol/rules/jobs/manifest.ts'
 import { streamNames } from '../../../protocol/rules/jobs/results.ts'
 import { overflowText, unreturnedLines } from '../../../protocol/rules/jobs/unreturned-text.ts'
@@ -123,10 +124,12 @@ async function copyTaskBack(context: Context, one: Task): Promise<Messages> {
   await writeStreams(context, one, tree)
   const given = tree.given ?? one.sent
   const sent = one.record.hasPartialResults ? returnedPart(given, tree) : given
-  const { unreturned } = tree
+  const { unreturned, uploads } = tree
   const notes = [
     ...(unreturned?.overflow ? [overflowText(unreturned.overflow)] : []),
     ...(unreturned ? unreturnedLines(unreturned) : []),
+    ...(uploads?.files ? [uploadedText(uploads)] : []),
+    ...(uploads ? uploadWarnings({ uploads, tasks: { total: 1 } }) : []),
   ]
   if (sent.links?.length && !tree.links) {
     notes.push(

@@ -2,11 +2,8 @@
 // need, and returns the tree of each task. A job without a list gets its entire input tree.
 
 import { rangesValues } from '../../../protocol/base/ranges.ts'
-import {
-  dataDirectory,
-  dataListPath,
-  type DataList,
-} from '../../../protocol/rules/jobs/data/data-list.ts'
+import { dataListPath, type DataList } from '../../../protocol/rules/jobs/data/data-list.ts'
+import { inheritedListPath } from '../../../protocol/rules/jobs/data/uploads.ts'
 import type { Manifest } from '../../../protocol/rules/jobs/manifest.ts'
 import type { DirectoryPlan } from '../job-directories.ts'
 import { checkDataList } from './check-list.ts'
@@ -18,7 +15,6 @@ import type { Staging } from './staging.ts'
 
 export type StagedInputs = Pick<DirectoryPlan, 'manifest' | 'inputsOf'>
 
-const inheritedListPath = `${dataDirectory}/inherited.json`
 const noInputs: Manifest = { files: [], directories: [] }
 
 /**

@@ -1,5 +1,6 @@
 // Response types of the local API for the batch commands.
 
+import type { Uploads } from '../../../protocol/rules/jobs/data/upload-text.ts'
 import type { ManifestLink } from '../../../protocol/rules/jobs/file-attributes.ts'
 import type { Unreturned } from '../../../protocol/rules/jobs/unreturned.ts'
 import type { Wait } from '../../../protocol/rules/jobs/wait-reason.ts'
@@ -65,6 +66,7 @@ export interface ResultTree {
   /** Files at or below a link are copies. Absent if the host does not send links. */
   readonly links?: readonly ManifestLink[]
   readonly unreturned?: Unreturned
+  readonly uploads?: Uploads
   /**
    * The task's actual inputs, if they differ from the submitted ones because they include files
    * from earlier jobs.

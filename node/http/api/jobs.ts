@@ -3,6 +3,7 @@
 // the group if configured). Amounts are decimal strings of microcredits, times are epoch
 // milliseconds, and sizes are bytes. Every non-2xx response carries an `ApiError`.
 
+import type { Uploads } from '../../../protocol/rules/jobs/data/upload-text.ts'
 import type { TaskReason } from '../../../protocol/rules/jobs/task-reason.ts'
 import type { Unreturned } from '../../../protocol/rules/jobs/unreturned.ts'
 import type { Obstacle, Wait } from '../../../protocol/rules/jobs/wait-reason.ts'
@@ -101,6 +102,8 @@ export interface JobSummary {
   readonly allowance?: AllowanceRow
   /** Number of tasks with output files that were not returned. Absent if there are none. */
   readonly tasksIncomplete?: number
+  /** A task has uploaded its outputs to `out_to`, or has failed to. */
+  readonly hasUploads?: true
   /** The job belongs to another user, and the caller cannot control it. */
   readonly isOthers?: true
 }
@@ -231,6 +234,8 @@ export interface JobDetail extends JobSummary {
   readonly givenBack?: readonly GivenBackRow[]
   /** The files that the first of `tasksIncomplete` did not return. */
   readonly unreturned?: Unreturned & { readonly task: number }
+  /** For a job with `out_to`: what its finished tasks have uploaded. */
+  readonly uploads?: Uploads
   /** Another user's job: its script, output and results are not shown. */
   readonly isSummary?: true
 }
@@ -333,6 +338,10 @@ export type JobEvent =
   | { readonly kind: 'end'; readonly summary: JobSummary }
 
 export interface ResultFile {
+  /** The host has uploaded the file to this URL, so the home does not have it. */
+  readonly url?: string
+  /** The checksum of an uploaded file. */
+  readonly sha256?: string
   /** `TASK/path` for an array, `path` for a single job. Includes stdout and stderr. */
   readonly path: string
   readonly sizeBytes: number

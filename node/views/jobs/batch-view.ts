@@ -19,6 +19,7 @@ import { firstInputs } from '../../../protocol/machine/home/inherited-inputs.ts'
 import { documentNow } from '../../../protocol/machine/model/current-job.ts'
 import type { HomeTask, Job } from '../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
+import { withUpload } from '../../../protocol/rules/jobs/data/upload-report.ts'
 import type { Manifest, ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import { ownersResults } from '../../../protocol/rules/jobs/results.ts'
 import type { BatchRow, ResultTree, TreeListing } from '../../http/api/batch.ts'
@@ -156,10 +157,15 @@ export async function resultTree(
   const unreturned = task.report?.unreturned
   const hasAttributes = links.length > 0 || files.some((file) => file.modifiedEpochUs)
   const given = await givenTree(parts, task)
+  const { data } = get(parts.tables, 'jobNotes', job)!.document
   return ok({
     ...(given && { given }),
     ...(hasAttributes && { links }),
     ...(unreturned && { unreturned }),
+    ...(data?.out_to &&
+      task.report?.upload && {
+        uploads: { url: data.out_to.url, ...withUpload(undefined, number, task.report.upload) },
+      }),
     files: timed.map((file) => ({
       path: file.path,
       sizeBytes: file.sizeBytes,

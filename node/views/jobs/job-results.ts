@@ -14,11 +14,13 @@ import {
 import type { Tables } from '../../../protocol/base/tables.ts'
 import type { HomeTask, Job } from '../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
+import type { SourceEntry } from '../../../protocol/rules/jobs/data/uploads.ts'
 import { withTimesUpTo } from '../../../protocol/rules/jobs/file-attributes.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import type { ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import { returnsChangedFiles } from '../../../protocol/rules/jobs/output-names.ts'
 import { ownersResults } from '../../../protocol/rules/jobs/results.ts'
+import { uploadsOf } from '../../home/inherited-sources.ts'
 import type { ResultsPage } from '../../http/api/console.ts'
 import type { ResultFile } from '../../http/api/jobs.ts'
 import { get } from '../../loop/tables.ts'
@@ -31,6 +33,7 @@ interface TaskResults {
   readonly files: ReadonlyMap<string, ManifestFile>
   /** Declared output directories without files. Other directories are implied by their files. */
   readonly emptyDirectories: readonly string[]
+  readonly uploads: readonly SourceEntry[]
 }
 
 const tasksPerBatch = 5_000
@@ -96,10 +99,10 @@ function filesOf(
   { array }: JobDocument,
   job: Job,
   task: HomeTask,
-  { files }: TaskResults,
+  { files, uploads }: TaskResults,
 ): readonly ResultFile[] {
   const prefix = array === 1 ? `${task.task}/` : ''
-  return byHomeClock([...files.values()], job, task).map(
+  const stored = byHomeClock([...files.values()], job, task).map(
     ({ path, sizeBytes, executable, modifiedEpochUs }) => ({
       path: prefix + path,
       sizeBytes,
@@ -107,6 +110,14 @@ function filesOf(
       ...(modifiedEpochUs !== undefined && { modifiedEpochUs }),
     }),
   )
+  const uploaded = uploads.map(({ path, size_bytes: sizeBytes, url, sha256 = '' }) => ({
+    path: prefix + path,
+    sizeBytes,
+    executable: false,
+    url,
+    sha256,
+  }))
+  return [...stored, ...uploaded]
 }
 
 /**
@@ -154,7 +165,7 @@ async function taskResults(
   task: HomeTask,
 ): Promise<TaskResults | undefined> {
   const tree = isFinished(task) ? parseHash(task.report?.tree ?? '') : undefined
-  return tree && (await declaredOutputs(store, document, tree))
+  return tree && (await declaredOutputs(store, document, { tree, task: task.task }))
 }
 
 function isFinished({ state }: HomeTask): boolean {
@@ -173,31 +184,31 @@ const cachedFilesMax = 200_000
 async function declaredOutputs(
   store: ChunkStore,
   document: JobDocument,
-  tree: Hash,
+  { tree, task }: { readonly tree: Hash; readonly task: number },
 ): Promise<TaskResults> {
   const known = caches.get(store) ?? { trees: new Map<string, TaskResults>(), files: 0 }
   caches.set(store, known)
   const inputs = returnsChangedFiles(document) ? parseHash(document.inputs) : undefined
-  const key = `${tree} ${inputs} ${document.outputs.join('\n')}`
+  const outTo = document.data?.out_to
+  const destination = outTo ? `${outTo.url} ${document.array} ${task}` : ''
+  const key = `${tree} ${inputs} ${destination} ${document.outputs.join('\n')}`
   const found = known.trees.get(key)
   if (found) return found
   const sent = inputs && (await loadTree(store, inputs)).manifest
-  const { files: outputs, directories } = ownersResults(
-    document,
-    (await loadTree(store, tree)).manifest,
-    sent,
-  )
+  const { manifest } = await loadTree(store, tree)
+  const { files: outputs, directories } = ownersResults(document, manifest, sent)
   const results = {
     files: new Map(outputs.map((file) => [file.path, file])),
     emptyDirectories: directories,
+    uploads: await uploadsOf(store, { document, task, manifest }),
   }
   if (known.trees.has(key)) return results
   known.trees.set(key, results)
-  known.files += results.files.size + 1
-  for (const [oldest, { files }] of known.trees) {
+  known.files += results.files.size + results.uploads.length + 1
+  for (const [oldest, { files, uploads }] of known.trees) {
     if (known.files <= cachedFilesMax || oldest === key) break
     known.trees.delete(oldest)
-    known.files -= files.size + 1
+    known.files -= files.size + uploads.length + 1
   }
   return results
 }

@@ -150,6 +150,7 @@ export function jobSummary(tables: Tables, job: Job): JobSummary {
     held: String(job.reserved),
     sites: sitesOf(tables, job),
     ...(job.incomplete && { tasksIncomplete: job.incomplete.tasks }),
+    ...(job.uploads && { hasUploads: true }),
     ...(queue !== undefined && { queue }),
     ...(project !== undefined && { project }),
   }
@@ -295,6 +296,9 @@ export function jobDetail(tables: Tables, job: Job, only?: Ranges): JobDetail {
     ...(commands.length > 0 && { asked: commands.map(commandRow) }),
     ...givenBack(job),
     ...unreturnedOf(tables, job),
+    ...(document.data?.out_to && {
+      uploads: { url: document.data.out_to.url, files: 0, bytes: 0, ...job.uploads },
+    }),
   }
 }
 

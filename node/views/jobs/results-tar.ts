@@ -14,7 +14,8 @@ import { tarEnd, tarHead, tarPadding, type TarEntry } from './tar.ts'
 
 /** @throws CHUNK_MISSING, TREE_REFUSED */
 export async function resultsTar(tables: Tables, store: ChunkStore, job: Job): Promise<FileStream> {
-  const entries = await resultList(tables, store, job, { directories: true })
+  const listed = await resultList(tables, store, job, { directories: true })
+  const entries = listed.filter(({ url }) => url === undefined)
   // The archive unpacks into the same directory that `gridnode fetch` creates.
   const placed = (entry: TarEntry): TarEntry => ({
     ...entry,

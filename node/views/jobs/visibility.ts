@@ -61,7 +61,7 @@ export function publicTask({ detail: _, ...row }: TaskRow): TaskRow {
 }
 
 /** Removes the private fields from a result of `asSeen`. */
-export function publicDetail(detail: JobDetail): JobDetail {
+export function publicDetail({ uploads: _uploads, ...detail }: JobDetail): JobDetail {
   const { streams: _, unreturned: _files, asked: _asked, givenBack: _back, ...rest } = detail
   return {
     ...rest,

@@ -72,16 +72,30 @@ export function inheritAgain(turn: Turn, id: JobId): void {
 
 /** Records merged inputs. Returns false if they do not belong to the latest request. */
 export function noteInputs(turn: Turn, event: EventOf<'inputsLaid'>, waits: boolean): boolean {
-  const known = turn.view.get('inherited', event.job) ?? nothingYet
+  const { sources: before, ...known } = turn.view.get('inherited', event.job) ?? nothingYet
   const job = turn.view.get('jobs', event.job)
   if (!job || known.wish !== event.wish) return false
-  const { inputs, past, from } = event
+  const { inputs, past, from, sources } = event
   const isMore = inputs.bytes > known.bytesCalled
   // The inputs will grow further while other parents are still active.
   const bytesCalled = isMore ? inputs.bytes * (waits ? 2 : 1) : known.bytesCalled
-  turn.view.put('inherited', event.job, { ...known, inputs, past, from, bytesCalled, tries: 0 })
+  turn.view.put('inherited', event.job, {
+    ...known,
+    inputs,
+    past,
+    from,
+    bytesCalled,
+    tries: 0,
+    ...(sources && { sources }),
+  })
   setJobPieces(turn, event.job, event.pieces)
-  if (isMore) for (const contract of openContracts(turn, job)) closeContract(turn, contract)
+  // The hosts of open contracts may be unable to fetch the new sources.
+  const hasNewSources =
+    sources !== undefined &&
+    (sources.bytes > (before?.bytes ?? 0) ||
+      sources.origins.some((origin) => !before?.origins.includes(origin)))
+  if (isMore || hasNewSources)
+    for (const contract of openContracts(turn, job)) closeContract(turn, contract)
   return true
 }
 

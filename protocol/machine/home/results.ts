@@ -5,6 +5,7 @@ import { clip } from '../../base/clip.ts'
 import { parseHash, type TrancheId } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import { addRanges } from '../../base/ranges.ts'
+import { withUpload } from '../../rules/jobs/data/upload-report.ts'
 import { verdictOf } from '../../rules/jobs/run.ts'
 import { countOwnTask } from '../ledger/usage-months.ts'
 import type { EventOf } from '../model/events.ts'
@@ -39,9 +40,11 @@ export function finish(turn: Turn, task: HomeTask, verdict = verdictOf(task.repo
   const job = turn.view.get('jobs', task.job)
   if (!job) return
   const { tasks = 0, first = task.task } = job.incomplete ?? {}
+  const upload = task.report?.upload
   changeJob(turn, job.id, {
     [verdict.kind]: job[verdict.kind] + 1,
     ...(task.report?.unreturned && { incomplete: { tasks: tasks + 1, first } }),
+    ...(upload && { uploads: withUpload(job.uploads, task.task, upload) }),
   })
   releaseTranche(turn, task)
   if (verdict.kind === 'failed' && verdict.reason === 'walltime') noteTimeout(turn, job.id)

@@ -23,7 +23,8 @@ export function heartbeatMs(turn: Turn, contract: ContractId): number {
 
 /** Returns the part of a task's record that goes into the meter of a claim. */
 export function reportOfTask(task: HostTask): TaskReport {
-  const { tranche: _, revision: __, seenEpochMs: ___, unreturned: ____, ...report } = task
+  const { tranche: _, revision: __, seenEpochMs: ___, ...sent } = task
+  const { unreturned: _unreturned, upload: _upload, ...report } = sent
   return report
 }
 

@@ -22,8 +22,12 @@ export function reportOf(turn: Turn, tranche: HostTranche): Report {
     if (!known || known.revision <= tranche.ackedRevision) continue
     // A queued task is reported only if it has been held or released.
     if (known.state === 'queued' && known.revision === firstRevision) continue
-    const { unreturned } = known
-    tasks.push({ ...reportOfTask(known), ...(unreturned && { unreturned }) })
+    const { unreturned, upload } = known
+    tasks.push({
+      ...reportOfTask(known),
+      ...(unreturned && { unreturned }),
+      ...(upload && { upload }),
+    })
   }
   const phase =
     tranche.phase === 'submitting'

@@ -146,7 +146,7 @@ function cancelLost(turn: Turn, { tranche }: ObservedTask): void {
 }
 
 export function onTaskCollected(turn: Turn, event: EventOf<'taskCollected'>): void {
-  const { tree, treeBytes: tree_bytes, unreturned, how } = event
+  const { tree, treeBytes: tree_bytes, unreturned, upload, how } = event
   // Homes of released versions ignore `unreturned`, and fail the task for a missing output instead.
   const names = unreturned?.overflow ? [overflowText(unreturned.overflow)] : event.missing
   const missing = names.slice(0, missingMax).map((name) => clip(name, missingBytesMax))
@@ -155,6 +155,7 @@ export function onTaskCollected(turn: Turn, event: EventOf<'taskCollected'>): vo
     tree_bytes,
     missing,
     ...(unreturned && { unreturned }),
+    ...(upload && { upload }),
     ...(how && { how }),
   })
 }

@@ -2,6 +2,7 @@
 
 import type { View } from '../../base/tables.ts'
 import type { JobData } from '../../rules/jobs/data/job-data.ts'
+import { addSizes } from '../../rules/jobs/data/upload-report.ts'
 import type { JobDocument } from '../../rules/jobs/job.ts'
 import type { CoreTables } from './tables.ts'
 
@@ -10,9 +11,23 @@ import type { CoreTables } from './tables.ts'
  * derive from them, through `documentNow`.
  */
 export function effectiveData(
-  _view: Pick<View<CoreTables>, 'get'>,
-  _job: string,
+  view: Pick<View<CoreTables>, 'get'>,
+  job: string,
   document: JobDocument,
 ): JobData | undefined {
-  return document.data
+  const { data, inherits, after = [] } = document
+  const merged = inherits === 1 && after.length > 0 ? view.get('inherited', job) : undefined
+  if (!merged?.inputs || !merged.sources) return data
+  // [PLACE-4] Every task needs the files that the job's parents have uploaded.
+  const { origins, bytes } = merged.sources
+  return {
+    // A job without `data` has no list of its own. Only the signed document is sent to a host.
+    list: merged.inputs.tree,
+    task_bytes_max: 0,
+    datasets: [],
+    ...data,
+    common_bytes: addSizes(data?.common_bytes ?? merged.inputs.bytes, bytes),
+    source_bytes: addSizes(data?.source_bytes ?? 0, bytes),
+    origins: [...new Set([...(data?.origins ?? []), ...origins])],
+  }
 }

@@ -6,6 +6,7 @@ import type { Hash, JobId, SiteName, TrancheId } from '../../base/ids.ts'
 import type { Ranges } from '../../base/ranges.ts'
 import type { Microcredits } from '../../base/units.ts'
 import type { NoticeConstraints } from '../../rules/jobs/constraints.ts'
+import type { UploadReport } from '../../rules/jobs/data/upload-report.ts'
 import type { Past } from '../../rules/jobs/inherit.ts'
 import type { SignedJob } from '../../rules/jobs/job.ts'
 import type { JobRequest } from '../../rules/jobs/request.ts'
@@ -283,6 +284,7 @@ export type Event = { readonly at: number } & (
       readonly treeBytes: number
       readonly missing: readonly string[]
       readonly unreturned?: Unreturned
+      readonly upload?: UploadReport
       /** The outcome that was requested. The tree of a requeued task is its entire directory. */
       readonly how?: 'requeued' | 'cancelled'
     }
@@ -302,6 +304,7 @@ export type Event = { readonly at: number } & (
       readonly inputs: InputTree
       readonly past: Past
       readonly from: InheritedInputs['from']
+      readonly sources?: InheritedInputs['sources']
       readonly pieces?: JobPieces
     }
   | {

@@ -4,6 +4,7 @@
 import type { ContractId, Hash, JobId, Sid, SiteName, TrancheId } from '../../base/ids.ts'
 import type { Ranges } from '../../base/ranges.ts'
 import type { Microcredits } from '../../base/units.ts'
+import type { UploadTotals } from '../../rules/jobs/data/upload-report.ts'
 import type { TaskReport, UsageTotal } from '../../rules/jobs/run.ts'
 import type { TaskReason } from '../../rules/jobs/task-reason.ts'
 import type { Wait } from '../../rules/jobs/wait-reason.ts'
@@ -48,6 +49,8 @@ export interface Job {
   readonly counted?: 1
   /** Number of tasks with files that were not returned, and the first of these tasks. */
   readonly incomplete?: { readonly tasks: number; readonly first: number }
+  /** [PLACE-4] What the finished tasks have uploaded to `out_to`. */
+  readonly uploads?: UploadTotals
   /** Hosts that returned tasks of this job, oldest first. */
   readonly refusedBy?: readonly ReturnedBy[]
 }

@@ -8,6 +8,7 @@ import type { FederationId, JobId, Sid, SiteName, TrancheId } from '../../base/i
 import type { Signer } from '../../base/note.ts'
 import type { Ranges } from '../../base/ranges.ts'
 import type { Microcredits } from '../../base/units.ts'
+import type { InheritedData } from '../../rules/jobs/data/inherited-sources.ts'
 import type { Past } from '../../rules/jobs/inherit.ts'
 import type { JobDocument } from '../../rules/jobs/job.ts'
 import type { Ability, LargestTask, License } from '../../rules/jobs/needs.ts'
@@ -340,6 +341,8 @@ export interface InheritedInputs {
   readonly past: Past
   /** Tasks whose files are in the inputs. */
   readonly from: readonly { readonly job: JobId; readonly tasks: Ranges }[]
+  /** [PLACE-4] The totals of the inherited sources. Absent if there are none. */
+  readonly sources?: InheritedData
   /** The input size announced in calls for bids. */
   readonly bytesCalled: number
   readonly tries: number

@@ -5,6 +5,7 @@ import { sha256Hex } from '../../base/crypto.ts'
 import { decimalOf } from '../../base/decimal-id.ts'
 import type { JobId } from '../../base/ids.ts'
 import { ok, type Outcome } from '../../base/outcome.ts'
+import { isPlaceholder } from './data/inherited-sources.ts'
 import { isNewer, type ManifestLink } from './file-attributes.ts'
 import { manifestOf, type Manifest, type ManifestFile, type StageRefusal } from './manifest.ts'
 import { matchOutputs, type OutputPattern } from './output-patterns.ts'
@@ -109,7 +110,8 @@ export function openInheritance(): Inheritance {
         .filter((path) => !kept.has(path) && !streams.has(path))
       // [INHERIT-1] A missing file that matches no output pattern was merely not collected.
       const taken = matchOutputs(taskFiles.outputs, { files: missing, directories: [] })
-      const deleted = new Set(taken.files)
+      // A task has only a link to an inherited source, and that link is never collected.
+      const deleted = new Set(taken.files.filter((path) => !isPlaceholder(given.get(path)!.file)))
       for (const path of missing) note(path, deleted.has(path) ? undefined : given.get(path)!.file)
       if (taskFiles.sent !== taskFiles.given) {
         for (const path of sent.keys()) {

@@ -1,6 +1,7 @@
 // Selects the files of a task's tree that are returned to its owner: the declared outputs and the
 // standard streams. Any other file that a host put in the tree is ignored.
 
+import { isDataPath } from './data/data-list.ts'
 import type { JobDocument } from './job.ts'
 import type { Manifest, ManifestFile } from './manifest.ts'
 import { matchOutputs, parseOutputPatterns } from './output-patterns.ts'
@@ -20,7 +21,7 @@ export function ownersResults(
   const parsed = parseOutputPatterns(document.outputs)
   const patterns = parsed.ok ? parsed.value : []
   const { files, directories, links = [] } = inputs ? withoutUnchanged(tree, inputs) : tree
-  const paths = [...files, ...links].map(({ path }) => path)
+  const paths = [...files, ...links].map(({ path }) => path).filter((path) => !isDataPath(path))
   const matched = matchOutputs(patterns, { files: paths, directories })
   const outputs = new Set(matched.files)
   return {

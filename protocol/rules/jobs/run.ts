@@ -17,6 +17,7 @@ import {
   type Shaped,
 } from '../../base/shape.ts'
 import { mulDivDown } from '../../base/units.ts'
+import { uploadReportShape } from './data/upload-report.ts'
 import type { TaskReason } from './task-reason.ts'
 import { overflowText } from './unreturned-text.ts'
 import { unreturnedShape } from './unreturned.ts'
@@ -68,6 +69,7 @@ export const taskReportShape = record(reportFields)
 export const sentReportShape = openRecord({
   ...reportFields,
   unreturned: optional(unreturnedShape),
+  upload: optional(uploadReportShape),
 })
 
 export type TaskReport = Shaped<typeof sentReportShape>

@@ -1,6 +1,7 @@
 // The tasks tab of a job: counts by state, a map of all tasks, failures, resource usage and cost.
 
 import { formatBytes, formatDuration } from '../../../../protocol/base/units.ts'
+import { uploadedText, uploadWarnings } from '../../../../protocol/rules/jobs/data/upload-text.ts'
 import { outputsText } from '../../../../protocol/rules/jobs/output-names.ts'
 import { unreturnedWarnings } from '../../../../protocol/rules/jobs/unreturned-text.ts'
 import type { TaskMap } from '../../../http/api/console.ts'
@@ -271,7 +272,9 @@ function Facts({ job }: { job: JobDetail }): Shown {
   if (heldTasks !== undefined) facts.push(['held', `tasks ${heldTasks}`])
   if (job.inputsBytes > 0) facts.push(['inputs', formatBytes(job.inputsBytes)])
   if (outputs.length > 0) facts.push(['outputs', plain(outputsText(outputs))])
-  for (const text of unreturnedWarnings(job)) facts.push(['warning', plain(text)])
+  if (job.uploads) facts.push(['uploads', plain(uploadedText(job.uploads))])
+  for (const text of [...uploadWarnings(job), ...unreturnedWarnings(job)])
+    facts.push(['warning', plain(text)])
   return (
     <dl class="facts">
       {facts.map(([name, text]) => (

@@ -2,6 +2,7 @@
 
 import { useState } from 'preact/hooks'
 import { formatBytes } from '../../../../protocol/base/units.ts'
+import { uploadedText, uploadWarnings } from '../../../../protocol/rules/jobs/data/upload-text.ts'
 import type { ResultsPage } from '../../../http/api/console.ts'
 import type { JobDetail, ResultFile } from '../../../http/api/jobs.ts'
 import { Refusal, Table, Typed, type Column } from '../shared/components.tsx'
@@ -20,9 +21,10 @@ export function Results({ job, query }: { job: JobDetail; query: PageRoute['quer
   const [problem, setProblem] = useState<Refused>()
   if (error) return <Refusal error={error} />
   if (!value) return <span />
-  const { files, nextTask, leftOut } = value
+  const { nextTask, leftOut } = value
+  const files = value.files.filter(({ url }) => url === undefined)
   const isArray = job.tasks.total > 1
-  if (files.length === 0 && from !== '') {
+  if (value.files.length === 0 && from !== '') {
     return (
       <p class="empty">
         No results from task {from} onward.{' '}
@@ -30,7 +32,7 @@ export function Results({ job, query }: { job: JobDetail; query: PageRoute['quer
       </p>
     )
   }
-  if (files.length === 0) {
+  if (value.files.length === 0) {
     return (
       <p class="empty">
         {job.endedEpochMs === undefined
@@ -96,6 +98,7 @@ export function Results({ job, query }: { job: JobDetail; query: PageRoute['quer
         rows={isArray || groups.length > 1 ? groups : groupsOf(files, ({ path }) => path)}
         keyOf={(group: Group) => group.name}
       />
+      <Uploaded job={job} files={value.files.filter(({ url }) => url !== undefined)} />
       {leftOut > 0 && (
         <p class="note">{plural(leftOut, 'more file')}: use Download all to get them.</p>
       )}
@@ -121,6 +124,32 @@ function FromTask({ job, from }: { job: string; from: number | '' }): Shown {
     </label>
   )
 }
+
+/** Lists the files that are at the job's `out_to` URL, and not at this site. */
+function Uploaded({ job, files }: { job: JobDetail; files: readonly ResultFile[] }): Shown {
+  if (!job.uploads) return <span />
+  return (
+    <>
+      <p class="answer">{plain(uploadedText(job.uploads))}</p>
+      {uploadWarnings(job).map((text) => (
+        <p class="note">{plain(text)}</p>
+      ))}
+      {files.length > 0 && (
+        <Table
+          label="uploaded files"
+          columns={uploadColumns}
+          rows={files}
+          keyOf={(file: ResultFile) => file.path}
+        />
+      )}
+    </>
+  )
+}
+
+const uploadColumns: readonly Column<ResultFile>[] = [
+  { title: 'uploaded to', cell: ({ url = '' }) => plain(url) },
+  { title: 'size', wide: true, cell: ({ sizeBytes }) => formatBytes(sizeBytes) },
+]
 
 const sizeOf = (files: readonly ResultFile[]): string =>
   formatBytes(files.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0))

@@ -1,0 +1,60 @@
+// Selects the results that `gridnode fetch` downloads, by task and by pattern.
+
+import type { ResultFile } from '../../node/http/api/jobs.ts'
+import { limits } from '../../protocol/base/limits.ts'
+import {
+  formatRanges,
+  parseRanges,
+  rangesHave,
+  subtractRanges,
+} from '../../protocol/base/ranges.ts'
+import { describeStageRefusal } from '../../protocol/rules/jobs/manifest.ts'
+import {
+  matchOutputs,
+  parseOutputPatterns,
+  type OutputPattern,
+} from '../../protocol/rules/jobs/output-patterns.ts'
+import { failure, usageFailure } from '../base/failure.ts'
+import type { JobHome } from './job-home.ts'
+
+export function onlyPatterns(texts: readonly string[]): readonly OutputPattern[] {
+  const patterns = parseOutputPatterns(texts.map((text) => text.replace(/^(\.\/)+(?=.)/, '')))
+  if (patterns.ok) return patterns.value
+  throw usageFailure(`invalid --only pattern: ${describeStageRefusal(patterns.refusal)}`)
+}
+
+/** Patterns apply within each task's directory. Without patterns, all files are selected. */
+export function selectResults(
+  listed: readonly ResultFile[],
+  { job, name, detail }: Pick<JobHome, 'job' | 'name' | 'detail'>,
+  patterns: readonly OutputPattern[],
+): { readonly files: readonly ResultFile[]; readonly unmatched: readonly string[] } {
+  const bounds = { last: limits.taskNumberMax }
+  const all = parseRanges(detail.taskNumbers, bounds) ?? []
+  const tasks = name.tasks === undefined ? all : (parseRanges(name.tasks, bounds) ?? [])
+  const unknown = formatRanges(subtractRanges(tasks, all))
+  if (unknown !== '') {
+    throw failure(
+      'not_found',
+      `job ${job} has no task ${unknown}; its tasks are ${detail.taskNumbers}`,
+    )
+  }
+  // A job that is not an array has its streams at the top level.
+  const isArray =
+    detail.tasks.total > 1 || listed.every(({ path }) => path.startsWith(`${detail.taskNumbers}/`))
+  const ofTasks = listed.filter(
+    ({ path }) => !isArray || rangesHave(tasks, Number.parseInt(path, 10)),
+  )
+  if (patterns.length === 0) return { files: ofTasks, unmatched: [] }
+  const inTask = ({ path }: ResultFile): string =>
+    isArray ? path.slice(path.indexOf('/') + 1) : path
+  const matched = matchOutputs(patterns, {
+    files: ofTasks.filter((file) => !file.directory).map(inTask),
+    directories: ofTasks.filter((file) => file.directory).map(inTask),
+  })
+  const [files, directories] = [new Set(matched.files), new Set(matched.directories)]
+  return {
+    files: ofTasks.filter((file) => (file.directory ? directories : files).has(inTask(file))),
+    unmatched: matched.missing,
+  }
+}

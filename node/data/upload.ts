@@ -1,0 +1,196 @@
+// Uploads one file by HTTP PUT to WebDAV or S3, or in parts to S3 [PLACE-4]. An upload can be
+// repeated: it replaces the object, and the parts of a failed attempt are discarded.
+
+import { Readable } from 'node:stream'
+import { divUp } from '../../protocol/base/units.ts'
+import type { OutputWrite } from '../../protocol/rules/jobs/data/tickets.ts'
+import { inParallel } from '../staging/parallel.ts'
+import { clock } from '../system/clock.ts'
+import {
+  DataError,
+  type HttpClient,
+  type HttpRequest,
+  type Ticket,
+  type TicketSource,
+} from './interface.ts'
+import { elementOf } from './s3.ts'
+import { readSmallBody } from './small-response.ts'
+import { statusError } from './status.ts'
+
+export type UploadOperation = Omit<OutputWrite, 'task' | 'path'>
+
+export interface UploadLimits {
+  /** Larger files go to S3 in parts. */
+  readonly singleBytesMax: number
+  readonly partBytesMin: number
+  /** The delay before the first retry of a request. It doubles with each retry. */
+  readonly retryMs: number
+}
+
+export interface Upload {
+  readonly client: HttpClient
+  readonly sizeBytes: number
+  read(range: { readonly offset: number; readonly sizeBytes: number }): AsyncIterable<Uint8Array>
+  ticketFor(operation: UploadOperation): TicketSource
+  readonly limits?: UploadLimits | undefined
+  readonly signal: AbortSignal
+}
+
+const defaultLimits: UploadLimits = {
+  singleBytesMax: 2 ** 30,
+  partBytesMin: 64 * 2 ** 20,
+  retryMs: 1_000,
+}
+/** With the default delay, a request is retried for about two minutes. */
+const triesMax = 8
+const partsMax = 10_000
+const concurrentParts = 4
+const abortTimeoutMs = 10_000
+const responseBytesMax = 256 * 1024
+
+/** @throws DataError, and the errors of `read` */
+export async function uploadFile(upload: Upload): Promise<void> {
+  const { sizeBytes, limits = defaultLimits } = upload
+  const put = { operation: 'put' } as const
+  if (sizeBytes > limits.singleBytesMax) {
+    const isSigned = await withRetries(upload, put, async (ticket) => isS3(ticket))
+    if (isSigned) return uploadInParts(upload, limits)
+  }
+  const request = { method: 'PUT', body: bodyOf(upload, { offset: 0, sizeBytes }) } as const
+  let hasCollections = false
+  await withRetries(upload, put, async (ticket) => {
+    try {
+      return await send(upload, ticket, request)
+    } catch (error) {
+      // Servers report a missing collection as 403, 404, 409 or 500, or close the connection.
+      if (hasCollections || isS3(ticket) || !(error instanceof DataError)) throw error
+      hasCollections = true
+      if (!(await createCollection(upload, ticket))) throw error
+      return send(upload, ticket, request)
+    }
+  })
+}
+
+async function uploadInParts(upload: Upload, limits: UploadLimits): Promise<void> {
+  const { sizeBytes } = upload
+  const created = await withRetries(upload, { operation: 'create_multipart' }, (ticket) =>
+    send(upload, ticket, { method: 'POST', body: textBody('') }),
+  )
+  const id = elementOf(created.text, 'UploadId') ?? ''
+  if (!/^[!-~]{1,1024}$/.test(id)) throw new DataError('denied', 'the server sent no upload id')
+  const partBytes = Math.max(limits.partBytesMin, divUp(sizeBytes, partsMax))
+  const parts = Array.from({ length: divUp(sizeBytes, partBytes) }, () => '')
+  try {
+    await inParallel(parts.keys(), concurrentParts, async (index) => {
+      const [part, offset] = [index + 1, index * partBytes]
+      const body = bodyOf(upload, { offset, sizeBytes: Math.min(partBytes, sizeBytes - offset) })
+      const operation = { operation: 'upload_part', upload_id: id, part } as const
+      const { etag } = await withRetries(upload, operation, (ticket) =>
+        send(upload, ticket, { method: 'PUT', body }),
+      )
+      if (!/^[^<&]{1,256}$/.test(etag)) throw new DataError('denied', 'a part has no valid ETag')
+      parts[index] = `<Part><PartNumber>${part}</PartNumber><ETag>${etag}</ETag></Part>`
+    })
+    const body = textBody(`<CompleteMultipartUpload>${parts.join('')}</CompleteMultipartUpload>`)
+    const headers = { 'content-type': 'application/xml' }
+    await withRetries(
+      upload,
+      { operation: 'complete_multipart', upload_id: id },
+      async (ticket) => {
+        const { text } = await send(upload, ticket, { method: 'POST', headers, body })
+        // S3 sends the status 200 before it has joined the parts.
+        if (!text.includes('<CompleteMultipartUploadResult')) {
+          throw new DataError('unavailable', 'the server did not join the parts')
+        }
+      },
+    )
+  } catch (error) {
+    // The owner pays for stored parts, so they are discarded even if the upload was interrupted.
+    const cleanup = { ...upload, signal: clock.deadline(abortTimeoutMs) }
+    await withRetries(cleanup, { operation: 'abort_multipart', upload_id: id }, (ticket) =>
+      send(cleanup, ticket, { method: 'DELETE' }),
+    ).catch(() => undefined)
+    throw error
+  }
+}
+
+/**
+ * Creates the WebDAV collection that contains `ticket.url`, with any missing ancestors (RFC 4918,
+ * 9.3). Returns whether it may exist now.
+ */
+async function createCollection(upload: Upload, ticket: Ticket): Promise<boolean> {
+  const url = new URL(ticket.url)
+  url.pathname = url.pathname.replace(/[^/]*\/?$/, '')
+  if (url.pathname === '/') return false
+  const collection = { ...ticket, url: url.href }
+  const create = async (): Promise<number> => {
+    const response = await upload.client.request({
+      url: collection.url,
+      method: 'MKCOL',
+      secretHeaders: ticket.headers,
+      signal: upload.signal,
+    })
+    response.body.destroy()
+    return response.status
+  }
+  let status = await create()
+  if (status === 409 && (await createCollection(upload, collection))) status = await create()
+  // 405: it exists, for example because another upload has just created it.
+  return status === 201 || status === 405
+}
+
+/** A response 401 or 403, which an expired ticket also causes. */
+class Rejection extends DataError {}
+
+async function withRetries<T>(
+  { ticketFor, signal, limits = defaultLimits }: Upload,
+  operation: UploadOperation,
+  attempt: (ticket: Ticket) => Promise<T>,
+): Promise<T> {
+  const tickets = ticketFor(operation)
+  let [isRejected, isRenewed] = [false, false]
+  for (let tries = 1; ; tries++) {
+    try {
+      return await attempt(await tickets({ isRejected, signal }))
+    } catch (error) {
+      signal.throwIfAborted()
+      isRejected = error instanceof Rejection && !isRenewed
+      isRenewed = isRejected
+      const isTemporary = error instanceof DataError && error.code === 'unavailable'
+      if (tries >= triesMax || !(isRejected || isTemporary)) throw error
+      if (isTemporary) await clock.sleep(limits.retryMs * 2 ** (tries - 1), signal)
+    }
+  }
+}
+
+async function send(
+  { client, signal }: Upload,
+  { url, headers: secretHeaders }: Ticket,
+  request: Pick<HttpRequest, 'method' | 'headers' | 'body'>,
+): Promise<{ readonly etag: string; readonly text: string }> {
+  const response = await client.request({ ...request, url, secretHeaders, signal })
+  const { status, headers } = response
+  if (status === 200 || status === 201 || status === 204) {
+    const text = (await readSmallBody(response, responseBytesMax, 'upload')).toString()
+    return { etag: headers['etag'] ?? '', text }
+  }
+  response.body.destroy()
+  const error = statusError(status)
+  throw status === 401 || status === 403 ? new Rejection(error.code, error.message) : error
+}
+
+function isS3({ url }: Ticket): boolean {
+  return url.includes('X-Amz-Signature=')
+}
+
+type Body = NonNullable<HttpRequest['body']>
+
+function bodyOf(upload: Upload, range: Parameters<Upload['read']>[0]): Body {
+  const open = (): Readable => Readable.from(upload.read(range), { objectMode: false })
+  return { sizeBytes: range.sizeBytes, open }
+}
+
+function textBody(text: string): Body {
+  const bytes = Buffer.from(text)
+  return { sizeBytes: bytes.length, open: () => Readable.from([bytes], { objectMode: false }) }
+}

@@ -1,0 +1,77 @@
+// Gives access to output files that are sent elsewhere instead of being stored in the spool. A file
+// is found during the walk and opened later, again without following any link.
+
+import type { Stats } from 'node:fs'
+import type { FileHandle } from 'node:fs/promises'
+import { relative } from 'node:path'
+import { sha256Hex } from '../../protocol/base/crypto.ts'
+import { limits } from '../../protocol/base/limits.ts'
+import { chunkLength, type ManifestFile } from '../../protocol/rules/jobs/manifest.ts'
+import {
+  openAny,
+  openDirectories,
+  openDirectory,
+  readAll,
+  realPathOf,
+  reopenForReading,
+} from './confined.ts'
+import { StagingError } from './staging-error.ts'
+
+export interface ExternalFile {
+  readonly path: string
+  /** Opens the file for reading. @throws FILE_CHANGED if it has been replaced */
+  open(): Promise<FileHandle>
+}
+
+/** @param found the file, or its target inside `root` if `path` is a link */
+export async function externalFile(
+  root: { readonly handle: FileHandle; readonly path: string },
+  path: string,
+  found: FileHandle,
+): Promise<ExternalFile> {
+  const names = relative(root.path, await realPathOf(found)).split('/')
+  return {
+    path,
+    async open() {
+      // A process of the task may have moved the file out of the directory.
+      if (names[0] === '..' || names[0] === '') throw fileChanged()
+      await using parent = await openDirectories(root.handle, names.slice(0, -1), openDirectory)
+      await using file = await openAny(parent, names.at(-1)!)
+      if (!(await file.stat()).isFile()) throw fileChanged()
+      return await reopenForReading(file)
+    },
+  }
+}
+
+/** Returns whether a file still has the content of the input at its path. */
+export async function equalsInput(
+  found: FileHandle,
+  stats: Stats,
+  input: ManifestFile | undefined,
+): Promise<boolean> {
+  if (input?.sizeBytes !== stats.size) return false
+  await using file = await reopenForReading(found)
+  const buffer = Buffer.allocUnsafe(Math.min(limits.chunkBytes, stats.size))
+  for (const [index, hash] of input.chunks.entries()) {
+    const bytes = buffer.subarray(0, chunkLength(stats.size, index))
+    const length = await readAll(file, bytes, index * limits.chunkBytes)
+    if (length < bytes.length || sha256Hex(bytes) !== hash) return false
+  }
+  return true
+}
+
+/** Reads exactly this range. @throws FILE_CHANGED if the file is shorter */
+export async function* readRange(
+  file: FileHandle,
+  { offset, sizeBytes }: { readonly offset: number; readonly sizeBytes: number },
+): AsyncGenerator<Uint8Array> {
+  for (let done = 0; done < sizeBytes; done += limits.chunkBytes) {
+    const bytes = Buffer.allocUnsafe(Math.min(limits.chunkBytes, sizeBytes - done))
+    if ((await readAll(file, bytes, offset + done)) < bytes.length) throw fileChanged()
+    yield bytes
+  }
+}
+
+export function fileChanged(): StagingError {
+  return new StagingError('FILE_CHANGED', 'it changed while it was being read')
+}
