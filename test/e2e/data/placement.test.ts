@@ -1,0 +1,67 @@
+// Among equal sites, a job runs where its inputs already are. Without that, the first site by name
+// would win. test/released/federation.test.ts checks the same at released hosts.
+// whole check only
+// takes 15 s
+
+import { randomBytes } from 'node:crypto'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { assert, suite } from '../../harness.ts'
+import { gridnodeAs } from '../command.ts'
+import { ended, openFederation, settled, whyOf, type Federation } from '../federation.ts'
+
+const t = suite('placement by data')
+const size = 17 * 2 ** 20
+let federation: Federation
+let folder = ''
+
+t.before(async (ctx) => {
+  const sites = ['a.example', 'b.example', 'c.example'].map((name) => ({ name }))
+  federation = await openFederation(ctx, { sites })
+  folder = ctx.tmp()
+})
+
+async function gridnode(...words: string[]): Promise<string> {
+  const ran = await gridnodeAs(federation.site('a.example'), words, { user: 'ada', folder })
+  assert.equal(ran.code, 0, ran.err)
+  return ran.out
+}
+
+const common = ['--place', 'remote', '--budget', '5000']
+
+/** Runs a script to completion, and returns the job, its site and the bytes that each site lacked. */
+async function run(line: string, ...options: string[]) {
+  const home = federation.site('a.example')
+  writeFileSync(join(folder, 'job.sh'), `#!/bin/sh\n#SBATCH -t 2\n${line}\n`)
+  const out = await gridnode('submit', '--json', ...common, ...options, 'job.sh')
+  const { job } = JSON.parse(out) as { job: string }
+  const { state, note, sites } = await ended(home, job)
+  assert.equal(state, 'done', note)
+  await settled(federation)
+  const bids = (await whyOf(home, job)).rounds[0]!.rows.filter(({ verdict }) => verdict === 'bid')
+  const missingMib = bids.map((row) => [row.site, Math.floor((row.transferBytes ?? 0) / 2 ** 20)])
+  return { job, sites, missingMib: Object.fromEntries(missingMib) as Record<string, number> }
+}
+
+t('[PLACE-1] [PLACE-3] a second job runs where the first one left its input', async () => {
+  writeFileSync(join(folder, 'reference'), randomBytes(size))
+  await run('test -s reference', '--in', 'reference', '--sites', 'c.example')
+
+  const quote = await gridnode('quote', '--all', ...common, '--in', 'reference', 'job.sh')
+  assert.match(quote, /TO MOVE +STARTS/)
+  assert.match(quote, /\* \d +c\.example +0 +now /)
+  assert.match(quote, / b\.example +17 MiB, 1s +by /)
+
+  const second = await run('test -s renamed', '--in', 'reference=renamed')
+  assert.equal(second.sites, ['c.example'])
+  const why = await gridnode('why', second.job)
+  assert.match(why, /TO MOVE +START/)
+  assert.match(why, /2 +b\.example .* 17 MiB, 1s +1s /)
+})
+
+t('[PLACE-1] a child job runs where its parent produced the files', async () => {
+  const parent = await run(`head -c ${size} /dev/urandom >result`, '--sites', 'c.example')
+  const child = await run('test -s result', '--after', parent.job)
+  assert.equal(child.missingMib, { 'b.example': 17, 'c.example': 0 })
+  assert.equal(child.sites, ['c.example'])
+})
