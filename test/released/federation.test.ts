@@ -24,6 +24,7 @@ import {
 import { program, siteAt, type Site } from '../e2e/site.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { freePort } from '../real/free-ports.ts'
+import { randomBytes } from '../seed.ts'
 import { allReleased, programOf, released } from './versions.ts'
 
 const set = [
@@ -163,6 +164,28 @@ mkdir out; sleep 1
     await work(today(), late(), 4, ...wishes)
     await booksHold()
   })
+
+  t(
+    '[PLACE-1] a second job and a child job run at the released host that has the bytes',
+    async () => {
+      const size = 17 * 2 ** 20
+      writeFileSync(join(folder, 'reference'), randomBytes(size))
+      const runAt = async (hosts: readonly Site[], script: string, ...options: string[]) => {
+        const names = hosts.map(({ name }) => name).join(',')
+        const job = await submit(today(), script, '--sites', names, ...options)
+        const last = await ended(today(), job)
+        assert.equal([last.state, last.sites], ['done', [late().name]], last.note)
+        await settled({ sites })
+        return job
+      }
+      // The founder is first by name, and would win a tie.
+      const both = [founder(), late()]
+      const produce = `#SBATCH -J step\nhead -c ${size} /dev/urandom >result`
+      const parent = await runAt([late()], produce, '--in', 'reference')
+      await runAt(both, 'test -s reference', '--in', 'reference')
+      await runAt(both, '#SBATCH -J step\ntest -s result', '--after', parent)
+    },
+  )
 
   t('the earlier one takes part in quotes, and runs a plan that was taken', async () => {
     const names = [founder().name, late().name]

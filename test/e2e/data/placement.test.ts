@@ -3,10 +3,10 @@
 // whole check only
 // takes 15 s
 
-import { randomBytes } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { assert, suite } from '../../harness.ts'
+import { randomBytes } from '../../seed.ts'
 import { gridnodeAs } from '../command.ts'
 import { ended, openFederation, settled, whyOf, type Federation } from '../federation.ts'
 

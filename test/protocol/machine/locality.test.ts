@@ -3,12 +3,12 @@
 
 import { jobSummary } from '../../../node/views/jobs/job-view.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
+import { withinTerms } from '../../../protocol/machine/home/constraints.ts'
 import {
   notePieces,
   sitePiecesMax,
   transferTo,
 } from '../../../protocol/machine/home/locality/site-pieces.ts'
-import { withinTerms } from '../../../protocol/machine/home/constraints.ts'
 import { auctionKey } from '../../../protocol/machine/model/tables.ts'
 import type { JobDocument, SignedJob } from '../../../protocol/rules/jobs/job.ts'
 import { allot } from '../../../protocol/rules/market/award.ts'
@@ -199,7 +199,8 @@ t('[PLACE-2] progress reaches the job summary, and complete transfers set the ra
 
 t('[PLACE-3] a site gets no task if the others would finish before it could start', () => {
   // The holder finishes 20 tasks in 8 slots within three walltimes.
-  const array = (walltime_seconds: number) => ({ tasks: '1-20', array: 1, walltime_seconds }) as const
+  const array = (walltime_seconds: number) =>
+    ({ tasks: '1-20', array: 1, walltime_seconds }) as const
   const [world, home, other, holder] = afterFirstJob()
   const job = submit(world, home, reference, array(10))
   pass(world, 3_000)
