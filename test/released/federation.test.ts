@@ -183,7 +183,7 @@ mkdir out; sleep 1
       const produce = `#SBATCH -J step\nhead -c ${size} /dev/urandom >result`
       const parent = await runAt([late()], produce, '--in', 'reference')
       await runAt(both, 'test -s reference', '--in', 'reference')
-      await runAt(both, '#SBATCH -J step\ntest -s result', '--after', parent)
+      await runAt(both, '#SBATCH -J step\ntest -s result', '--after', `afterok:${parent}`)
     },
   )
 

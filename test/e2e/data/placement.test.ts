@@ -61,7 +61,7 @@ t('[PLACE-1] [PLACE-3] a second job runs where the first one left its input', as
 
 t('[PLACE-1] a child job runs where its parent produced the files', async () => {
   const parent = await run(`head -c ${size} /dev/urandom >result`, '--sites', 'c.example')
-  const child = await run('test -s result', '--after', parent.job)
+  const child = await run('test -s result', '--after', `afterok:${parent.job}`)
   assert.equal(child.missingMib, { 'b.example': 17, 'c.example': 0 })
   assert.equal(child.sites, ['c.example'])
 })
