@@ -9,6 +9,7 @@ import { formatBytes, formatCredits } from '../../protocol/base/units.ts'
 import { ceilingsText, type Constraints } from '../../protocol/rules/jobs/constraints.ts'
 import { signJob, type JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { sizeOf } from '../../protocol/rules/jobs/manifest.ts'
+import { piecesOf } from '../../protocol/rules/market/locality/pieces.ts'
 import type { Directives } from '../../protocol/scripts/directives.ts'
 import type { JobRequest } from '../../protocol/scripts/job-document.ts'
 import { slurmAliases } from '../../protocol/scripts/options/native-options.ts'
@@ -331,8 +332,9 @@ async function runSubmit(context: Context): Promise<number> {
       beginEpochMs: beginsEpochMs,
       seenAt,
     })
+  const isQuoted = args.flag('choose') || args.value('take') !== undefined
   if (dry) {
-    if (args.flag('choose') || args.value('take') !== undefined) {
+    if (isQuoted) {
       throw usageFailure(
         "--dry-run does not contact any site; use 'gridnode quote' to estimate the cost",
       )
@@ -347,7 +349,10 @@ async function runSubmit(context: Context): Promise<number> {
   const publicKeyHex = toHex(user.signer.key.publicKey)
   const draft = describe({ name: user.name, publicKeyHex }, freshNonce())
   const { document, notes } = await preflight(context, draft, merged)
-  const request = { document, constraints: constraints ?? {}, times: quotedTimes(merged) }
+  const pieces = isQuoted
+    ? piecesOf({ ...snapshot, dataList: data?.list, owner: document.key })
+    : undefined
+  const request = { document, constraints: constraints ?? {}, times: quotedTimes(merged), pieces }
   const choice = await choiceOf(context, request)
   const sentBytes = await uploadSnapshot(snapshot, context.client(), line)
   data?.localImage?.close()

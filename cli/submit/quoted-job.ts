@@ -1,12 +1,14 @@
-// Builds the parts of a job that determine its price from a command line. Sources are pinned, but
-// local input files are not read.
+// Builds the parts of a job that determine its price from a command line. Sources are pinned. Local
+// input files are read only if they are large enough to affect placement.
 
 import { toHex } from '../../protocol/base/crypto.ts'
+import { piecesOf, unknownPieces } from '../../protocol/rules/market/locality/pieces.ts'
 import type { Context } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
+import { liveLine } from '../base/progress.ts'
 import { openUser } from '../base/user-key.ts'
 import { constraintsOf } from './constraints.ts'
-import { measureInputTree } from './data/input-tree.ts'
+import { measureInputTree, readInputTree } from './data/input-tree.ts'
 import { resolveWorkInputs } from './data/job-inputs.ts'
 import { jobDocument } from './job-request.ts'
 import {
@@ -23,6 +25,9 @@ import type { QuotedJob } from './quote-text.ts'
 import { carriedScript } from './script-text.ts'
 import { beginEpochMs } from './start-conditions.ts'
 
+/** Hashing more would make a quote slow, so no site is assumed to have such inputs. */
+const hashedBytesMax = 4 * 2 ** 30
+
 /** @throws the same errors as `submit` */
 export async function quotedJob(context: Context): Promise<QuotedJob> {
   const { terminal } = context
@@ -32,7 +37,6 @@ export async function quotedJob(context: Context): Promise<QuotedJob> {
   const layers = mergedOptions(context, work.directives)
   await checkExpressions(layers.merged)
   const inputs = await resolveWorkInputs(context, work, layers)
-  inputs.data?.localImage?.close()
   const merged = inputs.options
   const { sizeBytes, data } = await measureInputTree(inputs)
   const user = openUser(terminal)
@@ -50,6 +54,11 @@ export async function quotedJob(context: Context): Promise<QuotedJob> {
     beginEpochMs: beginEpochMs(merged.begin, terminal.nowEpochMs()),
     seenAt: directorySeen(merged.workDirectory, terminal.cwd),
   })
+  const isIdentified = unknownPieces(draft) !== undefined && sizeBytes <= hashedBytesMax
+  const line = liveLine(terminal.err, () => terminal.nowEpochMs())
+  const tree = isIdentified ? await readInputTree(context, inputs, line) : undefined
+  inputs.data?.localImage?.close()
+  const pieces = tree && piecesOf({ ...tree, dataList: inputs.data?.list, owner: draft.key })
   const constraints = constraintsOf(merged, terminal.nowEpochMs()) ?? {}
   const { document, notes } = await preflight(context, draft, merged)
   if (merged.dependencies || merged.hold === true) {
@@ -63,5 +72,5 @@ export async function quotedJob(context: Context): Promise<QuotedJob> {
     context,
     notes.filter(({ code }) => code !== 'budget_raised'),
   )
-  return { document, constraints, times: quotedTimes(merged) }
+  return { document, constraints, times: quotedTimes(merged), pieces }
 }
