@@ -6,6 +6,7 @@ import type { Write } from '../protocol/base/tables.ts'
 import { submittedGuestCores } from '../protocol/machine/host/guest-capacity.ts'
 import { whyNoUrgentStatements } from '../protocol/machine/links/readiness.ts'
 import type { Effect } from '../protocol/machine/model/effects.ts'
+import { isTicketRequest } from '../protocol/rules/jobs/data/tickets.ts'
 import { schedulerAccountFor } from '../protocol/rules/jobs/users/billing-rules.ts'
 import { addressesMax } from '../protocol/rules/ledger/membership.ts'
 import type { CurrentConfig } from './config/current-config.ts'
@@ -15,6 +16,7 @@ import { openHttpClient } from './data/client.ts'
 import type { AddressPolicy } from './data/interface.ts'
 import { openProjectSlices } from './home/project-slices.ts'
 import { isProjectRequest } from './home/slice-request.ts'
+import { openTicketService, type TicketService } from './home/ticket-service.ts'
 import { openBidder } from './host/bidder.ts'
 import { openHostData, type HostData } from './host/data/host-data.ts'
 import { withGuestCores } from './host/guest-cores.ts'
@@ -84,6 +86,7 @@ export interface Core extends Phase {
   readonly overview: Overview
   readonly tally: Tally
   readonly data: HostData
+  readonly ticketService: TicketService
   /** Notified when the state machine has queued notifications for users. */
   readonly noticesQueued: Listeners
 }
@@ -137,7 +140,10 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
     (one) => one.stop(),
   )
   serving.register({ matches: isProjectRequest, handle: slices.answer })
-  const data = await openData(parts, opened, { driver, network, serving })
+  const { data, ticketService } = await openData(parts, opened, { driver, network, serving })
+  effects.add((effect) => {
+    if (effect.kind === 'releaseInputs') ticketService.release(effect.job)
+  })
   const shared = { site, loop, network, store: chunks, logger }
   const lanes = (width: number): Lanes => opened.add(openLanes(width, logger), (one) => one.stop())
   const bidder = opened.add(openBidder({ loop, logger }, config.market.bidder), (one) => one.stop())
@@ -190,6 +196,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
     overview,
     tally,
     data,
+    ticketService,
     noticesQueued,
   }
 }
@@ -198,10 +205,12 @@ async function openData(
   parts: CoreParts,
   opened: Opened,
   { driver, network, serving }: Pick<Core, 'driver' | 'network' | 'serving'>,
-): Promise<HostData> {
+): Promise<Pick<Core, 'data' | 'ticketService'>> {
   const { site } = parts.self
   const policy = (): AddressPolicy => parts.current.config.data
   const client = opened.add(openHttpClient({ policy }), (one) => one.close())
+  const ticketService = openTicketService({ ...parts, site, store: parts.chunks, client })
+  serving.register({ matches: isTicketRequest, handle: ticketService.handle })
   const tickets = opened.add(
     openTicketClient({
       client,
@@ -213,7 +222,7 @@ async function openData(
     (one) => one.stop(),
   )
   const data = await openHostData({ ...parts, driver, client, tickets, counters: openCounters() })
-  return opened.add(data, (one) => one.close())
+  return { data: opened.add(data, (one) => one.close()), ticketService }
 }
 
 async function startDriver(

@@ -159,6 +159,7 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
     watchers,
     chunks,
     serving,
+    ticketService: core.ticketService,
     requests,
     quotes: openQuotes({ self, loop, watchers }),
     people: users,

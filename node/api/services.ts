@@ -4,6 +4,7 @@ import type { KeyPair } from '../../protocol/base/crypto.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
 import type { Reload } from '../config/reload.ts'
+import type { TicketService } from '../home/ticket-service.ts'
 import type { TodayResponse } from '../http/api/console.ts'
 import type { NodeInfo } from '../http/api/jobs.ts'
 import type { LiveLog } from '../ledger/live-log.ts'
@@ -34,6 +35,7 @@ export interface Services {
   readonly chunks: ChunkStore
   readonly network: Network
   readonly serving: Serving
+  readonly ticketService: TicketService
   readonly watchers: Watchers
   readonly requests: JobRequests
   readonly quotes: Quotes

@@ -5,11 +5,13 @@ import { parseHash } from '../../protocol/base/ids.ts'
 import { ok, type Outcome } from '../../protocol/base/outcome.ts'
 import { noMemberText } from '../../protocol/machine/links/directory.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
+import type { Secret } from '../../protocol/rules/jobs/data/secrets.ts'
 import { readJob, type JobDocument, type SignedJob } from '../../protocol/rules/jobs/job.ts'
 import { readRequest, type JobRequest } from '../../protocol/rules/jobs/request.ts'
 import { compileRank, compileRequirement } from '../../protocol/rules/jobs/requirements.ts'
 import { inputsOwner, retainInputs } from '../home/home-work.ts'
 import { loadPieces } from '../home/job-pieces.ts'
+import type { TicketService } from '../home/ticket-service.ts'
 import type { SubmitResponse } from '../http/api/jobs.ts'
 import { refused, type ApiRefusal, type ApiRefused, type Reply } from '../http/refusal.ts'
 import type { Loop } from '../loop/loop.ts'
@@ -27,6 +29,7 @@ export interface SubmissionParts {
   readonly loop: Loop
   readonly chunks: ChunkStore
   readonly watchers: Watchers
+  readonly ticketService: TicketService
   readonly people: Pick<
     Users,
     'checkNotRevoked' | 'checkProven' | 'checkMembership' | 'allowanceOf'
@@ -38,14 +41,17 @@ export interface SubmissionParts {
   readonly mustProve: boolean
 }
 
-/**
- * Submits a job. `alter` is a signed request with the owner's constraints, which apply from the
- * first round [JOB-13].
- */
+export interface Submitted {
+  /** The signed job. */
+  readonly job: string
+  /** A signed request with the owner's constraints, which apply from the first round [JOB-13]. */
+  readonly alter?: string
+  readonly secrets?: readonly Secret[]
+}
+
 export async function submit(
   parts: SubmissionParts,
-  note: string,
-  alter?: string,
+  { job: note, alter, secrets = [] }: Submitted,
 ): Reply<SubmitResponse> {
   const { loop, chunks, watchers } = parts
   const job = readJob(note)
@@ -79,20 +85,22 @@ export async function submit(
     }
   }
   const pieces = inputs && (await loadPieces(chunks, inputs, document.key))
-  const response = await watchers.request((request) =>
-    loop.push({
-      kind: 'jobSubmitted',
-      request,
-      job: job.value,
-      ...(pieces && { pieces }),
-      ...(constraints.value && { alter: constraints.value }),
-      ...(parts.self.tellsOwners && { usual: defaultNotifications(parts.directory, user) }),
-    }),
-  )
-  if (response.kind !== 'submitted') {
-    if (!get(loop.tables, 'jobs', id)) await chunks.release(inputsOwner(id))
-    return refusalOf(response)
-  }
+  const push = () =>
+    watchers.request((request) =>
+      loop.push({
+        kind: 'jobSubmitted',
+        request,
+        job: job.value,
+        ...(pieces && { pieces }),
+        ...(constraints.value && { alter: constraints.value }),
+        ...(parts.self.tellsOwners && { usual: defaultNotifications(parts.directory, user) }),
+      }),
+    )
+  const admitted = await parts.ticketService.admit(job.value, secrets, push).catch(stagingRefusal)
+  if (!get(loop.tables, 'jobs', id)) await chunks.release(inputsOwner(id))
+  if (!admitted.ok) return admitted
+  const response = admitted.value
+  if (response.kind !== 'submitted') return refusalOf(response)
   const allowance = parts.people.allowanceOf(document)
   const { already, obstacle } = response
   return ok({

@@ -153,9 +153,7 @@ async function runRound(
   try {
     // Without a delay, this still lets concurrent callers join the request.
     await clock.sleep(queue.delayMs, signal)
-    const candidates = [needed, announced].flatMap((slots) => [
-      ...slots.values().take(ticketsPerRequestMax),
-    ])
+    const candidates = [...firstSlots(needed), ...firstSlots(announced)]
     const batch = firstThatFit([...new Set(candidates)], ({ item }) => item)
     const sentMs = clock.monotonicMs()
     const message = encodeTicketRequest({
@@ -178,6 +176,14 @@ async function runRound(
     queue.delayMs = Math.min(retryMsMax, Math.max(retryMsMin, 2 * queue.delayMs))
   } finally {
     queue.round = undefined
+  }
+}
+
+function* firstSlots(slots: ReadonlySet<Slot>): Iterable<Slot> {
+  let count = 0
+  for (const slot of slots) {
+    if (count++ === ticketsPerRequestMax) return
+    yield slot
   }
 }
 
@@ -231,7 +237,7 @@ async function requestAnonymously(
 
 function untilAborted<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
-    const abort = (): void => reject(signal.reason)
+    const abort = (): void => reject(signal.reason as Error)
     signal.addEventListener('abort', abort, { once: true })
     void promise.then(resolve, reject).finally(() => signal.removeEventListener('abort', abort))
     if (signal.aborted) abort()

@@ -6,6 +6,7 @@ import { nodeTargets } from './node-targets.ts'
 import { rulesTargets } from './rules-targets.ts'
 import { stepTargets } from './step-targets.ts'
 import type { Target } from './target.ts'
+import { ticketTargets } from './ticket-targets.ts'
 import { userTargets } from './user-targets.ts'
 import { walkTarget } from './walk-target.ts'
 
@@ -16,6 +17,7 @@ export function allTargets(): Target[] {
     ...rulesTargets(recorded),
     ...nodeTargets(recorded),
     ...userTargets(),
+    ...ticketTargets(),
     ...stepTargets(recorded),
     walkTarget(recorded),
   ]

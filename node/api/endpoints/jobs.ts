@@ -4,8 +4,20 @@ import type { Hash } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import { parseRanges } from '../../../protocol/base/ranges.ts'
-import { list, record, text } from '../../../protocol/base/shape.ts'
+import {
+  list,
+  optional as optionalKey,
+  record,
+  shaped,
+  text,
+  type Shape,
+} from '../../../protocol/base/shape.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
+import {
+  secretsBytesMax,
+  secretsShape,
+  type Secret,
+} from '../../../protocol/rules/jobs/data/secrets.ts'
 import { jobNoteBytesMax } from '../../../protocol/rules/jobs/job.ts'
 import { requestBytesMax } from '../../../protocol/rules/jobs/request.ts'
 import type { ResultTree } from '../../http/api/batch.ts'
@@ -60,26 +72,38 @@ import {
 } from '../../views/jobs/visibility.ts'
 import { cancelJob } from '../cancel-job.ts'
 import { logPartsOf, selectTask } from '../job-requests.ts'
-import { submit } from '../submission.ts'
+import { submit, type Submitted } from '../submission.ts'
 import { endpoint, isTrusted, ofJob, readerOf } from './endpoint.ts'
 
 const jobsMax = 1_000
 const task = { min: 0, max: limits.taskNumberMax }
 
-const withConstraints = json(
-  record({ job: text(), alter: text({ bytesMax: requestBytesMax }) }),
+/** Unlike `secretsShape`, its errors do not quote the value. */
+const unquotedSecrets: Shape<readonly Secret[]> = {
+  takes: 'a list of secrets',
+  decode(value, path) {
+    const secrets = shaped(secretsShape, value)
+    return secrets.ok ? secrets.value : secretsShape.decode('an invalid value', path)
+  },
+}
+const withOptions = json(
+  record({
+    job: text(),
+    alter: optionalKey(text({ bytesMax: requestBytesMax })),
+    secrets: optionalKey(unquotedSecrets),
+  }),
   // The notes are JSON nested in JSON, so their quotes and newlines are escaped.
-  2 * (jobNoteBytesMax + requestBytesMax),
+  2 * (jobNoteBytesMax + requestBytesMax) + secretsBytesMax,
 )
 /**
- * Accepts either the signed job alone, or a JSON object with the job and a signed request that sets
- * the owner's constraints.
+ * Accepts either the signed job alone, or a JSON object with the job, a signed request that sets
+ * the owner's constraints, and the job's secrets.
  */
-const submission: ParamsParser<{ readonly job: string; readonly alter?: string }> = {
-  ...withConstraints,
+const submission: ParamsParser<Submitted> = {
+  ...withOptions,
   read(parameters, body) {
     // A note starts with its kind, never with a brace.
-    if (body[0] === '{'.charCodeAt(0)) return withConstraints.read(parameters, body)
+    if (body[0] === '{'.charCodeAt(0)) return withOptions.read(parameters, body)
     const job = note(jobNoteBytesMax).read(parameters, body)
     return job.ok ? ok({ job: job.value.note }) : job
   },
@@ -101,8 +125,8 @@ export const jobEndpoints = [
     'POST /v1/jobs',
     { socket: 'user', browser: 'user' },
     submission,
-    async (node, { job, alter }, caller): Reply<SubmitResponse> =>
-      submit({ ...node, mustProve: !isTrusted(caller) }, job, alter),
+    async (node, submitted, caller): Reply<SubmitResponse> =>
+      submit({ ...node, mustProve: !isTrusted(caller) }, submitted),
   ),
 
   /**

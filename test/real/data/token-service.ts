@@ -1,7 +1,7 @@
 // Starts a token service for the real registry. It signs JSON Web Tokens that allow anyone to pull
 // from `public/`, and one user to pull from all repositories.
 
-import { createPrivateKey, randomUUID, sign, X509Certificate } from 'node:crypto'
+import { createPrivateKey, sign, X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { createServer } from 'node:http'
@@ -30,9 +30,10 @@ export async function startTokenService(
   runProgram(scope, 'openssl', [...create.split(' '), ...files])
   const key = createPrivateKey(readFileSync(keyPath))
   const x5c = [new X509Certificate(readFileSync(certificate)).raw.toString('base64')]
+  let serial = 0
   const tokenFor = (user: string, name: string, actions: readonly string[]): string => {
     const now = Math.floor(Date.now() / 1000)
-    const claims = { iss: 'tokens', aud: 'test', sub: user, jti: randomUUID() }
+    const claims = { iss: 'tokens', aud: 'test', sub: user, jti: String(serial++) }
     const access = [{ type: 'repository', name, actions }]
     const content = [
       encode({ typ: 'JWT', alg: 'ES256', x5c }),

@@ -1,0 +1,174 @@
+// Runs jobs that need secrets through the command line and real daemons, with a real S3 server,
+// registry and file server [DATA-8] [DATA-9]. This is the only file that starts SeaweedFS.
+// whole check only
+// takes 30 s
+
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { encodePath } from '../../../protocol/rules/jobs/data/tickets.ts'
+import { assert, eventually, suite } from '../../harness.ts'
+import { startFileServer, type FileServer } from '../../real/data/file-server.ts'
+import { busyboxRoot, startRegistry, type Registry } from '../../real/data/registry.ts'
+import { startS3, type S3Server } from '../../real/data/s3-server.ts'
+import { startTokenService, type TokenService } from '../../real/data/token-service.ts'
+import { run, type Ran } from '../command.ts'
+import { ended, openFederation, type Federation } from '../federation.ts'
+import { logOf } from '../jobs.ts'
+import { program, type Site } from '../site.ts'
+
+const t = suite('jobs with secrets')
+const login = { username: 'ada', password: 'registry-password-7f3a' }
+const bearer = 'bearer-token-91c4'
+const signature = 'query-signature-3be8'
+let federation: Federation
+let home: Site
+let s3: S3Server
+let files: FileServer
+let tokens: TokenService
+let registry: Registry
+let directory = ''
+
+t.before(async (ctx) => {
+  directory = ctx.tmp()
+  const starting = startS3(ctx)
+  files = await startFileServer(ctx, {
+    directives: [
+      `location /token/ { if ($http_authorization != "Bearer ${bearer}") { return 401; } }`,
+      `location /query/ { if ($arg_sig != "${signature}") { return 403; } }`,
+    ],
+  })
+  tokens = await startTokenService(ctx, login)
+  registry = await startRegistry(ctx, undefined, tokens)
+  s3 = await starting
+  const from = [s3, files, tokens, registry].map(({ origin }) => origin)
+  federation = await openFederation(ctx, {
+    sites: [{ name: 'a.example' }, { name: 'b.example' }],
+    set: {
+      'data.from': JSON.stringify(from),
+      'scheduler.sandbox': '"bubblewrap"',
+      'tariff.core_hour': '"1 cr"',
+    },
+  })
+  home = federation.site('a.example')
+})
+
+/** Runs a command at the home, as a user with the S3 key. */
+function gridnode([name = '', ...words]: readonly string[], env = {}): Promise<Ran> {
+  const user = { HOME: directory, GRIDNODE_USER: 'ada', GRIDNODE_USER_KEY: join(directory, 'key') }
+  const options = { env: { ...user, ...s3.env, ...env }, cwd: directory }
+  return run(program, [name, '--dir', home.directory, ...words], options)
+}
+
+let scripts = 0
+
+function trySubmit(script: string, options: readonly string[], env = {}): Promise<Ran> {
+  const name = `job-${scripts++}.sh`
+  writeFileSync(join(directory, name), `#!/bin/sh\nset -e\n${script}\n`)
+  return gridnode(['submit', '--json', '--memory=64MiB', '--walltime=5m', ...options, name], env)
+}
+
+async function submit(script: string, options: readonly string[], env = {}): Promise<string> {
+  const { code, out, err } = await trySubmit(script, options, env)
+  assert.equal(code, 0, err)
+  return (JSON.parse(out) as { job: string }).job
+}
+
+async function outputOf(job: string, task = 0): Promise<string> {
+  const detail = await ended(home, job)
+  assert.equal(detail.state, 'done', JSON.stringify(detail))
+  return await logOf(home, job, { task })
+}
+
+/** Returns the files and logs of the sites that contain a secret or a ticket. */
+function leaks(sites: readonly Site[] = federation.sites): string[] {
+  const secrets = [
+    s3.env['AWS_SECRET_ACCESS_KEY']!,
+    'X-Amz-Signature',
+    bearer,
+    signature,
+    login.password,
+    ...tokens.issued.map(({ token }) => token.slice(-40)),
+  ]
+  const leaksIn = (content: Buffer | string): boolean =>
+    secrets.some((one) => content.includes(one))
+  return sites.flatMap((site) => [
+    ...(leaksIn(site.log()) ? [`the log of ${site.name}`] : []),
+    ...readdirSync(site.directory, { recursive: true, withFileTypes: true })
+      .filter((entry) => entry.isFile())
+      .map((entry) => join(entry.parentPath, entry.name))
+      .filter((path) => leaksIn(readFileSync(path))),
+  ])
+}
+
+/** Repeats the scan if a daemon deletes a file during it. */
+function assertLeaks(expected: readonly string[]): Promise<unknown> {
+  return eventually(() => (assert.equal(leaks(), expected), true), { what: 'no secret has leaked' })
+}
+
+t('tasks read objects with unusual keys, and files behind a token or a query', async () => {
+  const names = ['a b.txt', 'c+d%20.txt', "é&'<x>.txt"]
+  for (const name of names) await s3.request('PUT', encodePath(`lab/run/${name}`), `${name}\n`)
+  await s3.request('PUT', 'lab/empty', '')
+  for (const name of ['token', 'query']) {
+    mkdirSync(join(files.root, name))
+    writeFileSync(join(files.root, name, name), `${name}\n`)
+  }
+  const job = await submit(
+    'cat "$GRIDNODE_INPUT" empty token query; env >&2',
+    [
+      '--sites=b.example',
+      '--hold',
+      '--export=ALL',
+      '--each=s3://lab/run/*.txt',
+      '--in=s3://lab/empty',
+      `--in=${files.origin}/token/token,token=MY_TOKEN`,
+      `--in=${files.origin}/query/query?sig=${signature}`,
+    ],
+    { MY_TOKEN: bearer },
+  )
+  await assertLeaks([join(home.directory, 'secrets', job)])
+  await home.kill()
+  await home.start()
+  await gridnode(['release', job])
+  for (const [task, name] of names.entries()) {
+    assert.equal(await outputOf(job, task), `${name}\ntoken\nquery\n`)
+  }
+  await assertLeaks([])
+})
+
+t(
+  'a home that is its own host issues tickets to itself, and its tasks cannot read the file',
+  async () => {
+    await s3.request('PUT', 'lab/own', 'own\n')
+    const script = `cat own; cat ${home.directory}/secrets/* 2>/dev/null || echo hidden`
+    const job = await submit(script, ['--sites=a.example', '--in=s3://lab/own'])
+    assert.equal(await outputOf(job), 'own\nhidden\n')
+  },
+)
+
+t('a wrong key, object or bucket is reported before a job exists', async () => {
+  const errorOf = async (url: string, env = {}): Promise<string> => {
+    const { code, err } = await trySubmit('true', [`--in=${url}`], env)
+    assert.ok(code !== 0)
+    return err
+  }
+  const anonymous = { AWS_ACCESS_KEY_ID: '', AWS_SECRET_ACCESS_KEY: '' }
+  assert.match(await errorOf('s3://lab/own', { AWS_SECRET_ACCESS_KEY: 'x' }), /does not match/)
+  assert.match(await errorOf('s3://lab/own', anonymous), /403 Forbidden; set AWS_ACCESS_KEY_ID/)
+  assert.match(await errorOf('s3://lab/none'), /s3:\/\/lab\/none: 404 Not Found/)
+})
+
+t('public and private images come from a registry with a token service', async (ctx) => {
+  const env = { APPTAINER_DOCKER_USERNAME: 'ada', APPTAINER_DOCKER_PASSWORD: login.password }
+  for (const name of ['public', 'private']) {
+    const image = registry.push(busyboxRoot(ctx, { name }), `${name}/tool:1`)
+    const job = await submit(
+      'cat /name',
+      ['--sites=b.example', '--export=ALL', `--image=${image}`],
+      env,
+    )
+    assert.equal(await outputOf(job), name)
+    assert.ok(!existsSync(join(home.directory, 'secrets', job)))
+  }
+  await assertLeaks([])
+})

@@ -1,0 +1,77 @@
+// The parsers of ticket messages, and of what S3 servers and registries send.
+
+import { DataError } from '../../node/data/interface.ts'
+import { parseChallenge, parseToken } from '../../node/data/registry-token.ts'
+import { parseImageReference, parseManifest } from '../../node/data/registry.ts'
+import { parseListing } from '../../node/data/s3.ts'
+import type { TrancheId } from '../../protocol/base/ids.ts'
+import {
+  decodeTicketRequest,
+  decodeTicketResponse,
+  encodeTicketRequest,
+  encodeTicketResponse,
+  isTicketRequest,
+} from '../../protocol/rules/jobs/data/tickets.ts'
+import { demand, onlyThrows, same } from './demand.ts'
+import type { Target } from './target.ts'
+
+const digest = `sha256:${'a'.repeat(64)}`
+const descriptor = { mediaType: 'application/vnd.oci.image.layer.v1.tar', digest, size: 1 }
+
+function target(name: string, seeds: readonly string[], check: Target['check']): Target {
+  return { name, cost: 1, seeds: () => seeds, check }
+}
+
+export function ticketTargets(): Target[] {
+  const request = encodeTicketRequest({
+    tranche: 'a'.repeat(16) as TrancheId,
+    items: [
+      { kind: 'read', url: 'https://data.example/a', secret: 's3' },
+      { kind: 'write', task: 1, path: 'a/b', operation: 'upload_part', upload_id: 'u', part: 2 },
+    ],
+  })
+  const response = encodeTicketResponse({
+    kind: 'grants',
+    grants: [
+      { kind: 'ticket', query: 'a=b', authorization: 'Bearer t', valid_ms: 1 },
+      { kind: 'denied', detail: 'no' },
+    ],
+  })
+  const listing =
+    '<ListBucketResult><IsTruncated>true</IsTruncated><NextContinuationToken>a' +
+    '</NextContinuationToken><Contents><Key>a&amp;&#x1F600;</Key><Size>1</Size>' +
+    '<ETag>&#34;e&#34;</ETag></Contents></ListBucketResult>'
+  const manifests = [
+    { config: descriptor, layers: [descriptor] },
+    { manifests: [{ ...descriptor, platform: { os: 'linux', architecture: 'amd64' } }] },
+  ].map((document) => JSON.stringify(document))
+  return [
+    target('ticket-request', [request], (input) => {
+      const parsed = decodeTicketRequest(input)
+      if (parsed.ok && isTicketRequest(input)) same(encodeTicketRequest(parsed.value), input)
+    }),
+    target('ticket-response', [response], (input) => {
+      const parsed = decodeTicketResponse(input)
+      if (parsed.ok) same(encodeTicketResponse(parsed.value), input)
+    }),
+    target('s3-listing', [listing], (input) => void parseListing(input)),
+    target('image-manifest', manifests, (input) => void parseManifest(input)),
+    target('image-reference', [`docker://i.example:5000/a/b-c:1@${digest}`], (input) => {
+      const reference = onlyThrows(
+        () => parseImageReference(input),
+        (error) => error instanceof DataError,
+      )
+      const url = reference && `${reference.origin}/v2/${reference.repository}`
+      demand(url === undefined || new URL(url).href === url, 'a reference yields a normalized URL')
+    }),
+    target('registry-challenge', ['Bearer realm="https://t.example/a",service=s'], (input) => {
+      const challenge = parseChallenge(input)
+      const isValid =
+        challenge?.kind !== 'bearer' || /^https?:$/.test(new URL(challenge.realm).protocol)
+      demand(isValid, 'a token service has an HTTP URL')
+    }),
+    target('registry-token', ['{"token":"t","expires_in":60}'], (input) => {
+      demand(/^[!-~]+$/.test(parseToken(input)?.token ?? '-'), 'a token is valid in a header')
+    }),
+  ]
+}
