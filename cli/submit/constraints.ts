@@ -14,6 +14,7 @@ import type { Context } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
 import { clockText, printable } from '../base/output.ts'
 import { freshNonce, type User } from '../base/user-key.ts'
+import { withParentSecrets } from './data/parent-secrets.ts'
 import { beginEpochMs } from './start-conditions.ts'
 
 /** Returns undefined if there are no constraints. Throws a usage failure for a time in the past. */
@@ -57,7 +58,8 @@ interface Posted {
 
 /** Submits a signed job with its constraints, and warns if no known site can run it. */
 export async function postJob(context: Context, posted: Posted): Promise<SubmitResponse> {
-  const response = await post(context, posted)
+  const secrets = await withParentSecrets(context, posted.note, posted.secrets ?? [])
+  const response = await post(context, { ...posted, secrets })
   if (response.obstacle) {
     const { detail, advice } = response.obstacle
     await context.terminal.err.write(

@@ -90,11 +90,20 @@ export function s3HttpUrl({ endpoint, region }: S3Settings, location: S3Location
   }
   const path = encodePath(key)
   if (endpoint) return `${endpoint}/${encodePath(bucket)}/${path}`
-  const host = `s3.${region}.amazonaws.com${region.startsWith('cn-') ? '.cn' : ''}`
+  const host = amazonHost(region)
   // The wildcard certificate covers only a bucket name that is a single DNS label.
   return /^[a-z0-9][a-z0-9-]{1,61}[a-z0-9]$/.test(bucket)
     ? `https://${bucket}.${host}/${path}`
     : `https://${host}/${encodePath(bucket)}/${path}`
+}
+
+export function isS3Url({ endpoint, region }: S3Settings, url: string): boolean {
+  if (endpoint) return url.startsWith(`${endpoint}/`)
+  return `.${new URL(url).host}`.endsWith(`.${amazonHost(region)}`)
+}
+
+function amazonHost(region: string): string {
+  return `s3.${region}.amazonaws.com${region.startsWith('cn-') ? '.cn' : ''}`
 }
 
 export function s3Secret(settings: S3Settings, url: string, name: string): S3Secret | undefined {

@@ -63,7 +63,7 @@ let scripts = 0
 
 function trySubmit(script: string, options: readonly string[], env = {}): Promise<Ran> {
   const name = `job-${scripts++}.sh`
-  writeFileSync(join(directory, name), `#!/bin/sh\nset -e\n${script}\n`)
+  writeFileSync(join(directory, name), `#!/bin/sh\n#SBATCH --export=ALL\nset -e\n${script}\n`)
   return gridnode(['submit', '--json', '--memory=64MiB', '--walltime=5m', ...options, name], env)
 }
 
@@ -118,7 +118,6 @@ t('tasks read objects with unusual keys, and files behind a token or a query', a
     [
       '--sites=b.example',
       '--hold',
-      '--export=ALL',
       '--each=s3://lab/run/*.txt',
       '--in=s3://lab/empty',
       `--in=${files.origin}/token/token,token=MY_TOKEN`,
@@ -146,6 +145,16 @@ t(
   },
 )
 
+t("a job reads the uploads of a finished parent with the user's key", async () => {
+  const options = ['--sites=a.example', '--out=result', '--out-to=s3://lab/finished/']
+  const parent = await submit('echo first >result', options)
+  await outputOf(parent)
+  const after = ['--sites=b.example', `--after=${parent}`]
+  const anonymous = { AWS_ACCESS_KEY_ID: '', AWS_SECRET_ACCESS_KEY: '' }
+  assert.match((await trySubmit('true', after, anonymous)).err, /credentials were deleted/)
+  assert.equal(await outputOf(await submit('cat result', after)), 'first\n')
+})
+
 t('a wrong key, object or bucket is reported before a job exists', async () => {
   const errorOf = async (url: string, env = {}): Promise<string> => {
     const { code, err } = await trySubmit('true', [`--in=${url}`], env)
@@ -162,11 +171,7 @@ t('public and private images come from a registry with a token service', async (
   const env = { APPTAINER_DOCKER_USERNAME: 'ada', APPTAINER_DOCKER_PASSWORD: login.password }
   for (const name of ['public', 'private']) {
     const image = registry.push(busyboxRoot(ctx, { name }), `${name}/tool:1`)
-    const job = await submit(
-      'cat /name',
-      ['--sites=b.example', '--export=ALL', `--image=${image}`],
-      env,
-    )
+    const job = await submit('cat /name', ['--sites=b.example', `--image=${image}`], env)
     assert.equal(await outputOf(job), name)
     assert.ok(!existsSync(join(home.directory, 'secrets', job)))
   }
