@@ -3,9 +3,13 @@
 // whole check only
 // takes 15 s
 
+import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
-import { assert, suite } from '../../harness.ts'
+import type { JobSummary } from '../../../node/http/api/jobs.ts'
+import { assert, eventually, suite } from '../../harness.ts'
 import { randomBytes } from '../../seed.ts'
 import { gridnodeAs } from '../command.ts'
 import { ended, openFederation, settled, whyOf, type Federation } from '../federation.ts'
@@ -13,11 +17,28 @@ import { ended, openFederation, settled, whyOf, type Federation } from '../feder
 const t = suite('placement by data')
 const size = 17 * 2 ** 20
 let federation: Federation
-let folder = ''
+let [folder, origin] = ['', '']
+const resumed = Promise.withResolvers<void>()
+
+/** Serves a file and pauses in the middle until `resumed`, which nginx cannot do. */
+const server = createServer((request, response) => {
+  const [, first = '0', last = size - 1] = /(\d+)-(\d+)?/.exec(request.headers.range ?? '') ?? []
+  const body = Buffer.alloc(Number(last) - Number(first) + 1)
+  response.writeHead(request.headers.range ? 206 : 200, {
+    etag: '"1"',
+    'content-length': body.length,
+    'content-range': `bytes ${first}-${last}/${size}`,
+  })
+  if (body.length < size) return void response.end(body)
+  response.write(body.subarray(0, size / 2))
+  void resumed.promise.then(() => response.end(body.subarray(size / 2)))
+})
 
 t.before(async (ctx) => {
   const sites = ['a.example', 'b.example', 'c.example'].map((name) => ({ name }))
-  federation = await openFederation(ctx, { sites })
+  await once(server.listen(0, '127.0.0.1').unref(), 'listening')
+  origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+  federation = await openFederation(ctx, { sites, set: { 'data.from': `["${origin}"]` } })
   folder = ctx.tmp()
 })
 
@@ -64,4 +85,20 @@ t('[PLACE-1] a child job runs where its parent produced the files', async () => 
   const child = await run('test -s result', '--after', `afterok:${parent.job}`)
   assert.equal(child.missingMib, { 'b.example': 17, 'c.example': 0 })
   assert.equal(child.sites, ['c.example'])
+})
+
+t('[PLACE-2] status shows the progress of a source, and the next job follows it', async () => {
+  const source = ['--in', `${origin}/remote`]
+  const first = run('test -s remote', ...source, '--sites', 'c.example')
+  const isShown = async (): Promise<boolean> => {
+    const jobs = await federation.site('a.example').client.get<JobSummary[]>('/v1/jobs')
+    const staging = jobs.find((one) => one.staging?.bytesDone)
+    return !!staging && /fetching [\d.]+ of 17 MiB/.test(await gridnode('status', staging.job))
+  }
+  await Promise.race([first, eventually(isShown, { what: 'status shows the progress' })])
+  resumed.resolve()
+  await first
+  const second = await run('test -s remote', ...source)
+  assert.equal(second.missingMib, { 'b.example': 17, 'c.example': 0 })
+  assert.equal(second.sites, ['c.example'])
 })
