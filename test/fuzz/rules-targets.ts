@@ -16,6 +16,7 @@ import {
   readDocument,
 } from '../../protocol/rules/audit/documents.ts'
 import { openReplay, readLeaf } from '../../protocol/rules/audit/replay.ts'
+import { decodeUploadList, encodeUploadList, uploadedSource } from '../../protocol/rules/jobs/data/uploads.ts'
 import { encodeAttributes, linkDestination } from '../../protocol/rules/jobs/file-attributes.ts'
 import { readJob } from '../../protocol/rules/jobs/job.ts'
 import {
@@ -394,6 +395,19 @@ const trees: readonly Target[] = [
       const again = packTree(manifest.value)
       demand(again.ok, 'what was read can be packed')
       if (again.ok) same(latin1(again.value.chunks[0]!.bytes), latin1(raw))
+    },
+  },
+  {
+    name: 'lists of uploaded files',
+    cost: 1,
+    seeds: () => [latin1(encodeUploadList([{ path: 'a/b c', size_bytes: 3, sha256: chunk }]))],
+    check(input) {
+      const files = decodeUploadList(Buffer.from(input))
+      const url = 'https://store.example/out/'
+      for (const file of files.ok ? files.value : []) {
+        const source = uploadedSource({ url, isArray: false }, 0, file)
+        demand(new URL(source.url).href.startsWith(url), 'an uploaded file is below out_to')
+      }
     },
   },
   {

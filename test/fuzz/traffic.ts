@@ -356,7 +356,7 @@ function perform(doings: Doings, site: Site, effect: Effect): void {
         tree: 'ab'.repeat(32) as never,
         treeBytes: 9,
         missing: chance.chance(100) ? ['out.txt'] : [],
-        ...(task % 2 === 1 && { unreturned }),
+        ...(task % 2 === 1 && { unreturned, upload: { files: 0, bytes: 0, error: 'a: 403' } }),
       })
     }
     case 'takeResult': {

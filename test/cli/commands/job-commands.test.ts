@@ -408,6 +408,25 @@ fetching('lists, and writes whole files with their executable bits', async (ctx)
   assert.equal(readdirSync(join(cwd, '3f2a91c0b7d4/deep/er')), ['file'])
 })
 
+fetching('transfers only the selected tasks and files', async (ctx) => {
+  const paths = ['1/a.csv', '2/a.csv', '2/b.txt', '2/plots/c.png', '3/deep/a.csv']
+  const { directory, asked } = await fixtureNode(ctx, {
+    'GET /v1/jobs/3f2a': { json: { ...activeDetail, taskNumbers: '1-3', tasks: counts({ total: 3 }) } },
+    'GET /v1/jobs/3f2a91c0b7d4/results': {
+      json: paths.map((path) => ({ path, sizeBytes: path.length, executable: false })),
+    },
+    'GET /v1/jobs/3f2a91c0b7d4/results/file': ({ query }) => ({ bytes: query['path'] ?? '' }),
+  })
+  const cwd = ctx.tmp()
+  const fetch = (...words: string[]) => run(ctx, ['fetch', '--dir', directory, ...words], { cwd })
+  assert.equal((await fetch('3f2a[2-3]', 'out', '--only=*.csv', '--only=plots/')).code, 0)
+  assert.equal(asked.flatMap(({ query }) => query['path'] ?? []).toSorted(), ['2/a.csv', '2/plots/c.png'])
+  assert.match((await fetch('3f2a[1]', '--only=b.txt')).err, /--only 'b.txt' matches no result/)
+  assert.match((await fetch('3f2a[3-5]')).err, /has no task 4-5; its tasks are 1-3/)
+  assert.match((await fetch('3f2a', '--only=../a')).err, /invalid --only pattern/)
+  assert.equal(readdirSync(cwd), ['out'])
+})
+
 fetching('thousands of small files take a few requests', async (ctx) => {
   const files = Array.from({ length: 3_000 }, (_, at) => ({
     path: `${at % 7}/${at}`,

@@ -286,7 +286,7 @@ function collect(
 function endOfTree(
   process: Process,
   { tranche: id, task, tree }: { tranche: TrancheId; task: number; tree: string },
-): Pick<EventOf<'taskCollected'>, 'how' | 'unreturned'> {
+): Pick<EventOf<'taskCollected'>, 'how' | 'unreturned' | 'upload'> {
   const tranche = read(process, 'hostTranches', id)
   const document = tranche && read(process, 'hostJobs', tranche.contract)?.document
   if (!tranche || !keepsCheckpoints(tranche, document)) return {}
@@ -296,6 +296,7 @@ function endOfTree(
   return {
     ...(hasExited && tranche.restarts! < 2 && draw % 3 === 0 && { how: 'requeued' as const }),
     ...(draw < 8 && { unreturned: { count: 1, files: [], overflow } }),
+    ...(draw > 240 && { upload: { files: 1, bytes: 1, ...(draw > 250 && { error: 'a: 403' }) } }),
   }
 }
 
