@@ -1,7 +1,6 @@
 // Tests what a job inherits from parents that have uploaded files or have a data list [PLACE-4].
 
-import type { HomeParts } from '../../../node/home/home-work.ts'
-import { releaseInputs } from '../../../node/home/home-work.ts'
+import { releaseInputs, type HomeParts } from '../../../node/home/home-work.ts'
 import { mergeInputs } from '../../../node/home/inherit-inputs.ts'
 import { inheritedSources } from '../../../node/home/inherited-sources.ts'
 import { viewOf } from '../../../node/loop/tables.ts'
@@ -22,7 +21,7 @@ import {
 import { assert, suite, type Context } from '../../harness.ts'
 
 const t = suite('inherited sources')
-const [first, second, third] = ['1', '2', '3'].map((id) => id.padStart(12, '0')) as [JobId, JobId, JobId]
+const [first, second, third, fourth] = ['1', '2', '3', '4'].map((id) => id.padStart(12, '0')) as [JobId, JobId, JobId, JobId]
 const data = { origins: [], out_to: { url: 'https://store.example/out/', secret: 's3' } }
 
 type Files = Readonly<Record<string, string | Uint8Array>>
@@ -91,7 +90,7 @@ t('uploads become sources, and pass through a job that has only links to them', 
 
   await home.finish(second, 0, { 'same.bam': 'replaced' })
   await releaseInputs(home.parts, second)
-  await home.parts.store.collectGarbage()
+  await home.parts.store.gc()
   await home.submit(third, {}, {}, second)
   const next = await home.merge(third)
   assert.equal(next.sources, [merged.sources[0], merged.sources[2]])
@@ -110,6 +109,6 @@ t("[INHERIT-6] a job keeps its own list, and gets nothing of a parent's or a hos
   )
   assert.equal((await home.merge(third)).files.size, 0)
   await home.finish(first, 0, uploads({ '../other': 'x' }))
-  await home.submit(third, {}, {}, first)
-  assert.match(String(await home.merge(third).catch(String)), /true: .*invalid or duplicate path/)
+  await home.submit(fourth, {}, {}, first)
+  assert.match(String(await home.merge(fourth).catch(String)), /true: .*invalid or duplicate path/)
 })
