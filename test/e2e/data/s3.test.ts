@@ -196,6 +196,7 @@ async function fetchedBytes(site: string): Promise<number> {
 }
 
 t('two steps with --out-to and --after move nothing through the home [PLACE-4]', async () => {
+  await s3.request('PUT', 'lab/empty', '')
   const [before, fetched] = [spoolBytes(), await fetchedBytes('b.example')]
   const first = await submit('mkdir d; head -c 40M /dev/urandom >d/big; echo 1 >"d/a b"; sha256sum d/big', [
     '--sites=b.example',
