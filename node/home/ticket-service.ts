@@ -191,7 +191,11 @@ async function grantFor(scope: Scope, item: TicketItem): Promise<TicketGrant> {
   return await ticketFor(scope, named(target.secret), url, operation)
 }
 
-export function operationOf({ operation, upload_id: uploadId, part }: OutputWrite): Operation | undefined {
+export function operationOf({
+  operation,
+  upload_id: uploadId,
+  part,
+}: OutputWrite): Operation | undefined {
   if (operation === 'put') return { method: 'PUT' }
   if (operation === 'create_multipart') return { method: 'POST', query: { uploads: '' } }
   if (uploadId === undefined) return undefined

@@ -16,7 +16,11 @@ import {
   readDocument,
 } from '../../protocol/rules/audit/documents.ts'
 import { openReplay, readLeaf } from '../../protocol/rules/audit/replay.ts'
-import { decodeUploadList, encodeUploadList, uploadedSource } from '../../protocol/rules/jobs/data/uploads.ts'
+import {
+  decodeUploadList,
+  encodeUploadList,
+  uploadedSource,
+} from '../../protocol/rules/jobs/data/uploads.ts'
 import { encodeAttributes, linkDestination } from '../../protocol/rules/jobs/file-attributes.ts'
 import { readJob } from '../../protocol/rules/jobs/job.ts'
 import {

@@ -411,7 +411,9 @@ fetching('lists, and writes whole files with their executable bits', async (ctx)
 fetching('transfers only the selected tasks and files', async (ctx) => {
   const paths = ['1/a.csv', '2/a.csv', '2/b.txt', '2/plots/c.png', '3/deep/a.csv']
   const { directory, asked } = await fixtureNode(ctx, {
-    'GET /v1/jobs/3f2a': { json: { ...activeDetail, taskNumbers: '1-3', tasks: counts({ total: 3 }) } },
+    'GET /v1/jobs/3f2a': {
+      json: { ...activeDetail, taskNumbers: '1-3', tasks: counts({ total: 3 }) },
+    },
     'GET /v1/jobs/3f2a91c0b7d4/results': {
       json: paths.map((path) => ({ path, sizeBytes: path.length, executable: false })),
     },
@@ -420,7 +422,10 @@ fetching('transfers only the selected tasks and files', async (ctx) => {
   const cwd = ctx.tmp()
   const fetch = (...words: string[]) => run(ctx, ['fetch', '--dir', directory, ...words], { cwd })
   assert.equal((await fetch('3f2a[2-3]', 'out', '--only=*.csv', '--only=plots/')).code, 0)
-  assert.equal(asked.flatMap(({ query }) => query['path'] ?? []).toSorted(), ['2/a.csv', '2/plots/c.png'])
+  assert.equal(asked.flatMap(({ query }) => query['path'] ?? []).toSorted(), [
+    '2/a.csv',
+    '2/plots/c.png',
+  ])
   assert.match((await fetch('3f2a[1]', '--only=b.txt')).err, /--only 'b.txt' matches no result/)
   assert.match((await fetch('3f2a[3-5]')).err, /has no task 4-5; its tasks are 1-3/)
   assert.match((await fetch('3f2a', '--only=../a')).err, /invalid --only pattern/)

@@ -10,6 +10,7 @@ import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import type { JobSummary } from '../../../node/http/api/jobs.ts'
 import { assert, eventually, suite } from '../../harness.ts'
+import { startFileServer } from '../../real/data/file-server.ts'
 import { randomBytes } from '../../seed.ts'
 import { gridnodeAs } from '../command.ts'
 import { ended, openFederation, settled, whyOf, type Federation } from '../federation.ts'
@@ -17,7 +18,7 @@ import { ended, openFederation, settled, whyOf, type Federation } from '../feder
 const t = suite('placement by data')
 const size = 17 * 2 ** 20
 let federation: Federation
-let [folder, origin] = ['', '']
+let [folder, origin, store] = ['', '', '']
 const resumed = Promise.withResolvers<void>()
 
 /** Serves a file and pauses in the middle until `resumed`, which nginx cannot do. */
@@ -38,7 +39,9 @@ t.before(async (ctx) => {
   const sites = ['a.example', 'b.example', 'c.example'].map((name) => ({ name }))
   await once(server.listen(0, '127.0.0.1').unref(), 'listening')
   origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
-  federation = await openFederation(ctx, { sites, set: { 'data.from': `["${origin}"]` } })
+  store = (await startFileServer(ctx)).origin
+  const set = { 'data.from': JSON.stringify([origin, store]) }
+  federation = await openFederation(ctx, { sites, set })
   folder = ctx.tmp()
 })
 
@@ -82,6 +85,14 @@ t('[PLACE-1] [PLACE-3] a second job runs where the first one left its input', as
 
 t('[PLACE-1] a child job runs where its parent produced the files', async () => {
   const parent = await run(`head -c ${size} /dev/urandom >result`, '--sites', 'c.example')
+  const child = await run('test -s result', '--after', `afterok:${parent.job}`)
+  assert.equal(child.missingMib, { 'b.example': 17, 'c.example': 0 })
+  assert.equal(child.sites, ['c.example'])
+})
+
+t('[PLACE-4] a child job runs where its parent uploaded the files', async () => {
+  const options = ['--out', 'result', '--out-to', `${store}/out/`, '--sites', 'c.example']
+  const parent = await run(`head -c ${size} /dev/urandom >result`, ...options)
   const child = await run('test -s result', '--after', `afterok:${parent.job}`)
   assert.equal(child.missingMib, { 'b.example': 17, 'c.example': 0 })
   assert.equal(child.sites, ['c.example'])

@@ -198,26 +198,30 @@ async function fetchedBytes(site: string): Promise<number> {
 t('two steps with --out-to and --after move nothing through the home [PLACE-4]', async () => {
   await s3.request('PUT', 'lab/empty', '')
   const [before, fetched] = [spoolBytes(), await fetchedBytes('b.example')]
-  const first = await submit('mkdir d; head -c 40M /dev/urandom >d/big; echo 1 >"d/a b"; sha256sum d/big', [
-    '--sites=b.example',
-    '--hold',
-    '--out=d',
-    '--out-to=s3://lab/step1/',
-  ])
+  const first = await submit(
+    'mkdir d; head -c 40M /dev/urandom >d/big; echo 1 >"d/a b"; sha256sum d/big',
+    ['--sites=b.example', '--hold', '--out=d', '--out-to=s3://lab/step1/'],
+  )
   const withoutKey = { AWS_ACCESS_KEY_ID: '', AWS_SECRET_ACCESS_KEY: '' }
-  const second = await submit('sha256sum d/big; echo $GRIDNODE_SITE; echo 2 >two', [`--after=afterok:${first}`, '--out=**'], withoutKey)
-  const third = await submit('sha256sum d/big; cat "d/a b" two empty', [`--after=afterok:${second}`, '--sites=a.example', '--in=s3://lab/empty'])
+  const second = await submit(
+    'sha256sum d/big; echo $GRIDNODE_SITE; echo 2 >two',
+    [`--after=afterok:${first}`, '--place=remote', '--out=**'],
+    withoutKey,
+  )
+  const third = await submit('sha256sum d/big; cat "d/a b" two empty', [
+    `--after=afterok:${second}`,
+    '--sites=a.example',
+    '--in=s3://lab/empty',
+  ])
   await gridnode(['release', first])
   const sum = await outputOf(first)
   assert.equal(await outputOf(second), `${sum}b.example\n`)
   assert.equal(await outputOf(third), `${sum}1\n2\n`)
-  console.log(spoolBytes() - before)
   assert.equal(await fetchedBytes('b.example'), fetched)
   assert.ok(spoolBytes() - before < 2 ** 20)
   const where = `2 files, 40 MiB, uploaded to ${s3.origin}/lab/step1/`
   for (const command of ['status', 'fetch']) {
     const { out } = await gridnode([command, first])
-    console.log(out)
     assert.ok(out.includes(where), out)
   }
   await assertLeaks([])
@@ -226,15 +230,27 @@ t('two steps with --out-to and --after move nothing through the home [PLACE-4]',
 t('each task of an array has its own directory, and a failed upload comes home', async () => {
   const script = 'echo $GRIDNODE_TASK_ID >a.csv; echo b >b.txt'
   const options = ['--sites=b.example', '--array=3-5', '--out=*.csv', '--out=*.txt']
-  const uploaded = await submit(script, [...options, `--out-to=${files.origin}/token/out/,token=T`], { T: bearer })
+  const uploaded = await submit(
+    script,
+    [...options, `--out-to=${files.origin}/token/out/,token=T`],
+    { T: bearer },
+  )
   const rejected = await submit(script, [...options, `--out-to=${files.origin}/query/out/`])
   for (const job of [uploaded, rejected]) await outputOf(job, 3)
   assert.equal(readFileSync(join(files.root, 'token/out/4/a.csv'), 'utf8'), '4\n')
   const listed = await gridnode(['fetch', '--list', `${uploaded}[5]`, '--only=*.txt'])
   assert.match(listed.out, /^SIZE.*\n.*\/token\/out\/5\/b\.txt\n$/)
   const fetched = await gridnode(['fetch', `${rejected}[4-5]`, 'some', '--only=*.csv', '--only=x'])
-  assert.equal(readdirSync(join(directory, 'some'), { recursive: true }).toSorted(), ['4', '4/a.csv', '5', '5/a.csv'])
-  assert.match(fetched.err, /and 2 more: the upload to .*403\s+Forbidden.*--only 'x' matches no result/s)
+  assert.equal(readdirSync(join(directory, 'some'), { recursive: true }).toSorted(), [
+    '4',
+    '4/a.csv',
+    '5',
+    '5/a.csv',
+  ])
+  assert.match(
+    fetched.err,
+    /and 2 more: the upload to .*403\s+Forbidden.*--only 'x' matches no result/s,
+  )
   assert.equal(fetched.code, 1)
 })
 
@@ -266,5 +282,8 @@ t('a large file goes to S3 in parts, and a failed upload leaves none behind', as
   assert.match(stored.headers.get('etag') ?? '', /-3"$/)
   assert.ok(content.equals(Buffer.from(await stored.arrayBuffer())))
   const pending = await (await s3.request('GET', 'lab?uploads')).text()
-  assert.ok(pending.includes('ListMultipartUploadsResult') && !pending.includes('<Upload>'), pending)
+  assert.ok(
+    pending.includes('ListMultipartUploadsResult') && !pending.includes('<Upload>'),
+    pending,
+  )
 })

@@ -55,7 +55,10 @@ t('WebDAV: files are created and replaced, with collections where necessary', as
   const url = `${origin}/token/file`
   const ticketFor: Upload['ticketFor'] =
     () =>
-    async ({ isRejected }) => ({ url, headers: { authorization: `Bearer ${isRejected ? 'new' : 'old'}` } })
+    async ({ isRejected }) => ({
+      url,
+      headers: { authorization: `Bearer ${isRejected ? 'new' : 'old'}` },
+    })
   assert.equal(await upload(ctx, url, 'x', { ticketFor }), '')
   assert.equal(await upload(ctx, url, 'x'), '401 Unauthorized')
   assert.equal(await upload(ctx, `${origin}/closed/file`, 'x'), '405 Method Not Allowed')
@@ -92,7 +95,8 @@ t('outputs bypass the spool and its limit, and no link leads out of the director
   ctx.after(() => workspace.close())
   const directory = workspace.directory('t' as TrancheId, 0)
   mkdirSync(join(directory, 'out'), { recursive: true })
-  for (const parent of [outside, join(directory, 'out')]) writeFileSync(join(parent, 'file'), parent)
+  for (const parent of [outside, join(directory, 'out')])
+    writeFileSync(join(parent, 'file'), parent)
   symlinkSync('out/file', join(directory, 'inner'))
   symlinkSync(join(outside, 'file'), join(directory, 'outer'))
   const patterns = parseOutputPatterns(['**', 'absent'])

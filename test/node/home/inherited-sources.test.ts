@@ -21,14 +21,23 @@ import {
 import { assert, suite, type Context } from '../../harness.ts'
 
 const t = suite('inherited sources')
-const [first, second, third, fourth] = ['1', '2', '3', '4'].map((id) => id.padStart(12, '0')) as [JobId, JobId, JobId, JobId]
+const [first, second, third, fourth] = ['1', '2', '3', '4'].map((id) => id.padStart(12, '0')) as [
+  JobId,
+  JobId,
+  JobId,
+  JobId,
+]
 const data = { origins: [], out_to: { url: 'https://store.example/out/', secret: 's3' } }
 
 type Files = Readonly<Record<string, string | Uint8Array>>
 type Merged = EventOf<'inputsLaid'> | EventOf<'inputsNotLaid'>
 
 function uploads(contents: Readonly<Record<string, string>>): Files {
-  const files = Object.entries(contents).map(([path, text]) => ({ path, size_bytes: text.length, sha256: sha256Hex(text) }))
+  const files = Object.entries(contents).map(([path, text]) => ({
+    path,
+    size_bytes: text.length,
+    sha256: sha256Hex(text),
+  }))
   return { [uploadListPath]: encodeUploadList(files) }
 }
 
@@ -42,8 +51,14 @@ async function openHome(ctx: Context) {
   const loop = { tables, push: (event: Merged) => events.push(event) }
   const parts = { store, loop, logger: { warn() {} } } as unknown as HomeParts
   const treeOf = async (files: Files): Promise<Hash> => {
-    const stored = Object.entries(files).map(([path, content]) => storeGeneratedFile(store, path, Buffer.from(content)))
-    return storeTree(store, withFiles({ files: [], directories: [] }, await Promise.all(stored)), 'test')
+    const stored = Object.entries(files).map(([path, content]) =>
+      storeGeneratedFile(store, path, Buffer.from(content)),
+    )
+    return storeTree(
+      store,
+      withFiles({ files: [], directories: [] }, await Promise.all(stored)),
+      'test',
+    )
   }
   return {
     parts,
@@ -54,7 +69,11 @@ async function openHome(ctx: Context) {
       put('jobNotes', id, { document: { ...common, inputs: await treeOf(sent), ...fields } })
     },
     async finish(id: JobId, task: number, left: Files) {
-      put('homeTasks', taskKey(id, task), { state: 'done', tranche: id, report: { tree: await treeOf(left) } })
+      put('homeTasks', taskKey(id, task), {
+        state: 'done',
+        tranche: id,
+        report: { tree: await treeOf(left) },
+      })
     },
     async merge(job: JobId) {
       await mergeInputs(parts, { kind: 'layInputs', job, wish: 0, tasks: [[0, 0]] }, ctx.signal)
@@ -74,7 +93,11 @@ async function openHome(ctx: Context) {
 
 t('uploads become sources, and pass through a job that has only links to them', async (ctx) => {
   const home = await openHome(ctx)
-  await home.submit(first, { data, array: 1, tasks: '0-1', outputs: ['*.bam'] }, { 'a b.bam': 'old' })
+  await home.submit(
+    first,
+    { data, array: 1, tasks: '0-1', outputs: ['*.bam'] },
+    { 'a b.bam': 'old' },
+  )
   await home.finish(first, 0, uploads({ 'a b.bam': 'new', 'same.bam': '0', undeclared: 'x' }))
   await home.finish(first, 1, uploads({ 'same.bam': '1' }))
   await home.submit(second, {}, { 'a b.bam': 'old' }, first)
@@ -97,18 +120,27 @@ t('uploads become sources, and pass through a job that has only links to them', 
   assert.equal(next.files.get('same.bam'), sha256Hex('replaced'))
 })
 
-t("[INHERIT-6] a job keeps its own list, and gets nothing of a parent's or a host's", async (ctx) => {
-  const home = await openHome(ctx)
-  await home.submit(first, { data }, { [dataListPath]: 'of the parent', 'read-only': 'x' })
-  await home.finish(first, 0, { [dataListPath]: 'forged', [inheritedListPath]: 'forged' })
-  await home.submit(second, {}, { [dataListPath]: 'own', 'read-only': 'x' }, first)
-  await home.submit(third, {}, { [inheritedListPath]: 'forged' }, first)
-  assert.equal(
-    [...(await home.merge(second)).files],
-    [[dataListPath, sha256Hex('own')], ['read-only', sha256Hex('x')]],
-  )
-  assert.equal((await home.merge(third)).files.size, 0)
-  await home.finish(first, 0, uploads({ '../other': 'x' }))
-  await home.submit(fourth, {}, {}, first)
-  assert.match(String(await home.merge(fourth).catch(String)), /true: .*invalid or duplicate path/)
-})
+t(
+  "[INHERIT-6] a job keeps its own list, and gets nothing of a parent's or a host's",
+  async (ctx) => {
+    const home = await openHome(ctx)
+    await home.submit(first, { data }, { [dataListPath]: 'of the parent', 'read-only': 'x' })
+    await home.finish(first, 0, { [dataListPath]: 'forged', [inheritedListPath]: 'forged' })
+    await home.submit(second, {}, { [dataListPath]: 'own', 'read-only': 'x' }, first)
+    await home.submit(third, {}, { [inheritedListPath]: 'forged' }, first)
+    assert.equal(
+      [...(await home.merge(second)).files],
+      [
+        [dataListPath, sha256Hex('own')],
+        ['read-only', sha256Hex('x')],
+      ],
+    )
+    assert.equal((await home.merge(third)).files.size, 0)
+    await home.finish(first, 0, uploads({ '../other': 'x' }))
+    await home.submit(fourth, {}, {}, first)
+    assert.match(
+      String(await home.merge(fourth).catch(String)),
+      /true: .*invalid or duplicate path/,
+    )
+  },
+)
