@@ -24,6 +24,8 @@ export interface SiteOptions {
    * `root` daemon, or under the daemon's own account (`shared`).
    */
   readonly accounts?: 'sudo' | 'root' | 'shared'
+  /** Variables of the daemon, as `Environment=` in its unit sets them. */
+  readonly env?: Readonly<Record<string, string>>
   readonly modules?: ModuleSystem
   /** Whether `env` and `bwrap` reject the options that RHEL 8 lacks. */
   readonly rhel8?: boolean
@@ -149,7 +151,11 @@ export async function buildSite(ctx: Context, plan: SitePlan): Promise<CampusSit
     id,
     name: `${id}.example`,
     user: (name) => userOf(name === 'gridnode' ? service : machine.account(name), layout),
-    ...daemonOf(ctx, service, { id, limits: unitLimits(mode, machine.account('gridnode').uid) }),
+    ...daemonOf(ctx, service, {
+      id,
+      env: plan.env ?? {},
+      limits: unitLimits(mode, machine.account('gridnode').uid),
+    }),
   }
   await installSystem(root, layout)
   if (plan.rhel8 ?? layout.rhel8) await limitToRhel8(root)
@@ -260,7 +266,11 @@ type Daemon = Pick<CampusSite, 'client' | 'log' | 'start' | 'stop' | 'restart'>
 function daemonOf(
   ctx: Context,
   service: Account,
-  { id, limits }: { id: SiteId; limits: readonly string[] },
+  {
+    id,
+    env,
+    limits,
+  }: { id: SiteId; env: Readonly<Record<string, string>>; limits: readonly string[] },
 ): Daemon {
   const client = openClient(service.path(dataDirectory))
   let log = ''
@@ -272,6 +282,7 @@ function daemonOf(
       'nsenter',
       [
         ...service.prefix.slice(1),
+        ...Object.entries(env).map((pair) => pair.join('=')),
         'setpriv',
         ...limits,
         'sh',
