@@ -97,7 +97,9 @@ const comment = (text: string): string => wrapped(text, '# ', 100)
 /** Sets `section.key` by replacing its line, whether commented out or not, or by adding one. */
 function setKey(text: string, path: string, value: string): string {
   const match =
-    /^(credit\.limits|billing\.addresses|dataset\.[\w-]+|[a-z_]+)\.([A-Za-z0-9_.-]+)$/.exec(path)
+    /^(credit\.limits|billing\.addresses|(?:dataset|price)\.[\w-]+|[a-z_]+)\.([A-Za-z0-9_.-]+)$/.exec(
+      path,
+    )
   if (!match || /[\r\n]/.test(value)) {
     const shape = 'section.key and a TOML value on one line'
     throw new Problem('config', `cannot set ${JSON.stringify(path)}: expected ${shape}`)

@@ -11,7 +11,7 @@ const call = /(?:^|[\s;&|(`])(apptainer|singularity)(?:\s+-[\w-]+){0,8}\s+(?:exe
 const existenceCheck = /\b(?:command\s+-v|which|type|hash)\s+(?:apptainer|singularity)\b/
 const printing = /\b(?:echo|printf)\s[^;&|(`]*/g
 
-/** Returns the user's requirement, extended by the container program that the script runs. */
+/** [DATA-13] Returns the user's requirement, plus the container program that the script runs. */
 export function requirementWithContainers(
   script: string,
   { requirements, place }: Pick<JobOptions, 'requirements' | 'place'>,

@@ -60,21 +60,25 @@ import {
 import { readRuling, sealRuling } from '../../protocol/rules/ledger/ruling.ts'
 import { loadLedger } from '../../protocol/rules/ledger/snapshot.ts'
 import { parseStatement } from '../../protocol/rules/ledger/statement.ts'
-import { ineligibilityOf, readAnnouncement } from '../../protocol/rules/market/announce.ts'
+import {
+  ineligibilityOf,
+  readAnnouncement,
+  sealAnnouncement,
+} from '../../protocol/rules/market/announce.ts'
 import { readBidResponse } from '../../protocol/rules/market/bid.ts'
 import {
   trancheCommitment,
   trancheDocumentShape,
   trancheTasks,
 } from '../../protocol/rules/market/contract.ts'
-import { considerOffer, offerAttributes } from '../../protocol/rules/market/offer.ts'
+import { considerOffer, offerAttributes, sealOffer } from '../../protocol/rules/market/offer.ts'
 import {
   isJobOptionName,
   jobOptionNames,
   readJobOption,
 } from '../../protocol/scripts/options/job-options.ts'
 import { sbatchOptionNames, treatSbatchOption } from '../../protocol/scripts/slurm/options.ts'
-import { goodOffer } from '../protocol/rules/market/notes.ts'
+import { goodCall, goodOffer } from '../protocol/rules/market/notes.ts'
 import { jobWith } from '../sim/actors/users.ts'
 import { genesisOf, identityOf, must } from '../sim/site/identity.ts'
 import type { Corpus } from './corpus.ts'
@@ -192,11 +196,22 @@ const market = (corpus: Corpus): Target[] => {
     corpus.notes.filter((note) => note.startsWith(`gridnode/v1/${kind}\n`))
   const [one, two] = [identityOf(0), identityOf(1)]
   const expected = { federation, from: two.site, verifier: corpus.verifierOf(two.site)! }
+  const origins = ['https://data.example']
+  const data = { origins, datasets: ['genomes'], archs: ['x86_64'], cache_bytes: 1 }
+  const needs = { abilities: ['data', 'image'], gpus: 0, licences: [], data } as const
+  const dataCall = goodCall({ fed: federation, home: two.site, data_bytes: 1, needs })
+  const offered = { from: origins, datasets: [{ name: 'genomes', version: '1' }], cache_bytes: 1 }
+  const dataOffer = goodOffer({
+    fed: federation,
+    site: two.site,
+    at: corpus.moments[0]!.nowMs,
+    data: offered,
+  })
   return [
     {
       name: 'offers',
       cost: 4,
-      seeds: () => of('offer'),
+      seeds: () => [...of('offer'), sealOffer(dataOffer, two.signer.statement)],
       check(input) {
         const read = considerOffer(input, {
           federation,
@@ -226,7 +241,7 @@ const market = (corpus: Corpus): Target[] => {
     {
       name: 'calls',
       cost: 4,
-      seeds: () => of('announce'),
+      seeds: () => [...of('announce'), sealAnnouncement(dataCall, two.signer.statement)],
       check: (input) => detailed(readAnnouncement(input, expected), input),
     },
     {

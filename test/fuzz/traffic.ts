@@ -186,7 +186,9 @@ function failedWork(tranche: TrancheId, task: number, chance: Random): Happening
   const detail = 'it did not work'
   switch (chance.int(4)) {
     case 0:
-      return { kind: 'trancheStagingFailed', tranche, permanent: chance.chance(500), detail }
+      return task % 2 === 1
+        ? { kind: 'trancheSourcesFailed', tranche, failures: [{ task, detail }] }
+        : { kind: 'trancheStagingFailed', tranche, permanent: chance.chance(500), detail }
     case 1:
       return { kind: 'trancheSubmitFailed', tranche, detail }
     case 2:

@@ -93,6 +93,8 @@ export interface Profile {
   readonly deadlines?: true
   /** People have allowances, which are lifted with the healing. */
   readonly allowances?: true
+  /** Jobs have remote inputs, some of which cannot be fetched. */
+  readonly sources?: true
   readonly faults: Faults
   /** Every site has a program of its own for prices; what decides when that is silent. */
   readonly bidderFails?: 'refuse' | 'posted'
@@ -243,6 +245,18 @@ const askedKinds: typeof kinds = [
       stagingFails: 50,
     },
   },
+  {
+    name: 'sources',
+    faults: {
+      crashEveryMs: 30_000,
+      loss: 50,
+      doubled: 50,
+      overtaking: 100,
+      delayMsMax: 200,
+      breakEveryMs: 30_000,
+      stagingFails: 50,
+    },
+  },
 ]
 
 export const kindNames: readonly string[] = [...kinds, ...askedKinds].map(({ name }) => name)
@@ -340,6 +354,7 @@ export function profileOf(seed: number, overrides: Overrides = {}): Profile {
     verbs: without.includes('verbs') ? 0 : wishes.pick([0, 6, 15, 40]),
     waitsPermille: without.includes('waits') ? 0 : wishes.pick([0, 300, 600]),
     ...(liar !== undefined && { liar }),
+    ...(kind.name === 'sources' && { sources: true, minutes: 2 }),
     ...(bidderFails !== undefined && !without.includes('bidder') && { bidderFails }),
     ...(isCircle && (overrides.sites ?? sites) > 3 && { linkedToAll: 1 }),
     faults: withoutFaults({ ...noFaults, ...kind.faults, ...sometimes(seed, kind.name) }, without),

@@ -14,6 +14,7 @@ import { letGo, startVerbs, withWait } from './actors/job-control.ts'
 import { startLeaving } from './actors/leaving.ts'
 import { remaining, startLying } from './actors/liars.ts'
 import { startOperators } from './actors/operators.ts'
+import { checkSources } from './actors/sources.ts'
 import { drawJob } from './actors/users.ts'
 import { checkSpent } from './allowances.ts'
 import { checkBooks } from './checks/accounting.ts'
@@ -67,6 +68,13 @@ export function run(profile: Profile, options: WorldOptions = {}): Run {
     checkBooks(world)
     const left = remaining(world.machines)
     for (const one of left) checkSpent(one)
+    for (const { process } of profile.sources ? left : []) {
+      checkSources(
+        profile,
+        world.machines.map(({ identity }) => identity.site),
+        process!.loop.tables,
+      )
+    }
     for (const one of left)
       checkReports(
         one,

@@ -198,7 +198,7 @@ function unsuitable(
           : missing === 'image'
             ? 'ask a site to enable data.images, or run the job without --image'
             : data && (missing === undefined || missing === 'data')
-              ? 'gridnode offers SITE lists the origins, data sets and cache size of a site'
+              ? 'change its inputs or image; gridnode offers SITE lists what a site provides'
               : 'remove that request',
     }))
   }

@@ -73,7 +73,7 @@ t('the file that init writes says every key, with the value it has by default', 
   assert.equal(limitsOf(written), [10_000_000_000n, 5_000_000_000n, 7 * 86_400])
   assert.equal(limitsOf(defaults), [0n, 100_000_000n, 86_400])
   const unset = text
-    .replace(/^(default_limit|default_budget|walltime_max) = .*\n/gm, '')
+    .replace(/^(default_limit|default_budget|walltime_max|from) = .*\n/gm, '')
     .replace('\nshared = false\n', '\n')
     .replace('\nsandbox_view = "system"\n', '\n')
   assert.equal(read(unset), defaults)

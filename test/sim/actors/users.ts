@@ -15,6 +15,7 @@ import { random, type Random } from '../random.ts'
 import { keyFor, must } from '../site/identity.ts'
 import { drawnOwner } from './allowance-draws.ts'
 import { paidFrom } from './authorities.ts'
+import { drawnData } from './sources.ts'
 
 const user = 'ada'
 
@@ -69,6 +70,7 @@ export function drawJob(profile: Profile, index: number): SignedJob {
     ...oddity(chance),
     ...paidFrom(profile, index),
     ...drawnOwner(profile, index),
+    ...drawnData(profile, index),
   })
 }
 

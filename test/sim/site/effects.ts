@@ -17,6 +17,7 @@ import type { Effect } from '../../../protocol/machine/model/effects.ts'
 import type { BidderResponse, EventOf } from '../../../protocol/machine/model/events.ts'
 import { taskKey, type CoreTables } from '../../../protocol/machine/model/tables.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import { sourceFailures } from '../actors/sources.ts'
 import { demand } from '../checks/oracle.ts'
 import { outcomeOf } from './batch-scheduler.ts'
 import { result, type Machine, type Process } from './machine.ts'
@@ -168,6 +169,21 @@ function stage(machine: Machine, process: Process, { id, over }: Named): void {
       'RUN-12',
       () => `${id} of ${job.job} runs again without a checkpoint of its own`,
     )
+    const bytes = rangesSize(tranche.tasks) * (job.document.data?.task_bytes_max ?? 0)
+    demand(
+      bytes <= 2 ** 32 || rangesSize(tranche.tasks) === 1,
+      'DATA-4',
+      () => `${id} is too large`,
+    )
+    const failures = sourceFailures(
+      world.profile,
+      job.document,
+      machine.identity.site,
+      tranche.tasks,
+    )
+    if (failures.length > 0) {
+      return result(machine, process, { kind: 'trancheSourcesFailed', tranche: id, failures })
+    }
     spool.workspaces.add(id)
     result(machine, process, { kind: 'trancheStaged', tranche: id })
   })

@@ -177,6 +177,7 @@ export function selfOf(machine: Machine, federation: FederationId): Self {
     },
     offers: { validSeconds: 4 * offerSeconds, heartbeatMs: offerSeconds * 1_000 },
     attributes: profile.attributes,
+    ...(world.profile.sources && { data: { from: ['public'], datasets: [] } }),
     keepResultsSeconds: world.profile.keepResultsSeconds,
     jobsOpenMax: world.profile.jobsOpenMax ?? 1_000,
     draining: machine.draining,

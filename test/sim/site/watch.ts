@@ -3,6 +3,7 @@
 
 import type { ObservedTask } from '../../../protocol/machine/model/events.ts'
 import type { CapacityRecord } from '../../../protocol/machine/model/tables.ts'
+import { dataCapacity } from '../actors/sources.ts'
 import type { Machine, Process } from './machine.ts'
 
 const busyMs = 1_000
@@ -43,7 +44,8 @@ export function startWatch(machine: Machine, process: Process): () => void {
     if (scheduler.reachable && !(nothingNew && last?.reachable === true)) {
       lastChange = scheduler.changes
       pushChanged()
-      pushCapacity(scheduler.capacity(world.time.now() + machine.skewMs))
+      const capacity = scheduler.capacity(world.time.now() + machine.skewMs)
+      pushCapacity({ ...capacity, ...(world.profile.sources && { data: dataCapacity }) })
     } else if (!scheduler.reachable && last?.reachable) pushCapacity({ ...last, reachable: false })
     if (!process.alive) return
     callOff = world.time.after(scheduler.idle() ? idleMs : busyMs, look)

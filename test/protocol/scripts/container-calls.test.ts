@@ -1,0 +1,35 @@
+// Tests the detection of scripts that run Apptainer or Singularity.
+
+import { requirementWithContainers } from '../../../protocol/scripts/container-calls.ts'
+import { assert, suite } from '../../harness.ts'
+
+const t = suite('container calls in scripts')
+
+t('[DATA-13] a call adds the program, or the module that provides it, to the requirement', () => {
+  for (const [script, software] of [
+    ['apptainer exec tools.sif bwa', 'apptainer'],
+    ['srun -n 2 singularity -s exec --nv \\\n  ./tools.sif bwa', 'singularity'],
+    ['echo "$(apptainer run tools.sif)"', 'apptainer'],
+    ['module load singularity-ce/4.1\nsingularity exec tools.sif bwa', 'singularity_ce'],
+  ] as const) {
+    assert.equal(requirementWithContainers(script, {}), `"${software}" in software`)
+  }
+  assert.equal(
+    requirementWithContainers('apptainer exec a.sif b', { requirements: 'a || b' }),
+    '(a || b) && "apptainer" in software',
+  )
+})
+
+t('[DATA-13] a mention, a tested call or an explicit choice adds nothing', () => {
+  for (const script of [
+    '# apptainer exec tools.sif bwa',
+    'echo try apptainer exec tools.sif',
+    'bin/apptainer exec tools.sif bwa',
+    'if command -v apptainer; then apptainer exec tools.sif bwa; else bwa; fi',
+  ]) {
+    assert.equal(requirementWithContainers(script, {}), undefined, script)
+  }
+  const [script, requirements] = ['apptainer exec a.sif b', 'software["apptainer"] >= "1.3"']
+  assert.equal(requirementWithContainers(script, { place: 'home' }), undefined)
+  assert.equal(requirementWithContainers(script, { requirements }), requirements)
+})
