@@ -46,7 +46,7 @@ function missingPrograms(runtime: 'bubblewrap' | 'apptainer'): string | undefine
 
 async function runFailure(runtime: 'bubblewrap' | 'apptainer'): Promise<string | undefined> {
   const sandbox = unpackSandbox([])
-  const failure = await commandFailure([...sandbox, '--', 'true'])
+  const failure = await commandFailure([...sandbox, '--', '/bin/sh', '-c', ':'])
   if (failure !== undefined) return `cannot unpack images: ${failure}`
   if (runtime === 'apptainer') return commandFailure(['apptainer', '--version'])
   const view = ['bwrap', '--cap-drop', 'ALL', '--dev-bind', '/', '/', '--']

@@ -1,0 +1,122 @@
+// Runs tasks of the embedded executor in a BusyBox image, with bubblewrap and with Apptainer.
+
+import { spawnSync } from 'node:child_process'
+import { mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import type { Submission } from '../../../../node/scheduler/driver.ts'
+import { EmbeddedDriver } from '../../../../node/scheduler/embedded/driver.ts'
+import { checkImage, imageEntry } from '../../../../node/scheduler/processes/image-command.ts'
+import { changeRootArguments } from '../../../../node/scheduler/processes/image-entry.ts'
+import { assert, suite, type Context } from '../../../harness.ts'
+import {
+  busyboxImage,
+  checkImageTask,
+  nobody,
+  submitScript,
+  usesProgram,
+} from '../../../suites/image.ts'
+import { passesWithoutRoot } from '../../../without-root.ts'
+
+const t = suite('images in the embedded executor')
+const isRoot = process.getuid?.() === 0
+
+async function openDriver(ctx: Context, { isSandboxed = true } = {}): Promise<EmbeddedDriver> {
+  const stateDirectory = join(ctx.tmp(), 'state')
+  const driver = new EmbeddedDriver({
+    stateDirectory,
+    cores: 4,
+    memoryBytes: 2 ** 30,
+    walltimeSecondsMax: 86_400,
+    speedPermille: 1_000,
+    graceSeconds: 300,
+    ...(isSandboxed && {
+      sandbox: { kind: 'bubblewrap', hide: [stateDirectory], show: [], network: true },
+    }),
+  })
+  await driver.start()
+  ctx.after(() => driver.stop())
+  return driver
+}
+
+t('the sandbox shows linked inputs read-only', async (ctx) => {
+  const script = 'cat input; (: >>input) 2>/dev/null || echo protected'
+  const driver = await openDriver(ctx)
+  for (const more of [{}, { seenAt: '/home/ada' }, ...(isRoot ? [{ account: nobody }] : [])]) {
+    const task = await submitScript(ctx, driver, script, more)
+    await task.ended()
+    assert.equal(task.output(), 'data\nprotected\n')
+  }
+})
+
+t('a task runs in its image inside the sandbox, and leaves the image unchanged', async (ctx) => {
+  const image = busyboxImage(ctx, 'bubblewrap')
+  await checkImageTask(ctx, await openDriver(ctx), { image })
+  assert.equal(readdirSync(image.root), ['bin', 'opt'])
+})
+
+t('under a job account and at the submission path', async (ctx) => {
+  const more = { image: busyboxImage(ctx, 'bubblewrap'), seenAt: '/opt/ada/run 1' }
+  await checkImageTask(ctx, await openDriver(ctx), { ...more, ...(isRoot && { account: nobody }) })
+})
+
+t('with bubblewrap and no sandbox', async (ctx) => {
+  const driver = await openDriver(ctx, { isSandboxed: false })
+  await checkImageTask(ctx, driver, { image: busyboxImage(ctx, 'bubblewrap') })
+})
+
+t('with Apptainer', async (ctx) => {
+  usesProgram(ctx, 'apptainer')
+  const driver = await openDriver(ctx, { isSandboxed: false })
+  await checkImageTask(ctx, driver, { image: busyboxImage(ctx, 'apptainer'), seenAt: '/home/ada' })
+})
+
+t('the variables of a SIF apply before those of the job', async (ctx) => {
+  const exec = '#!/bin/sh\nexport SIF=set BOTH=sif PATH=/opt/tools:$PATH\nexec "$@"\n'
+  const image = busyboxImage(ctx, 'bubblewrap', { '.singularity.d/actions/exec': exec })
+  const more = { image: { ...image, environment: {} }, environment: { BOTH: 'job' } }
+  const task = await submitScript(ctx, await openDriver(ctx), 'greet; echo $SIF $BOTH', more)
+  await task.ended()
+  assert.equal(task.output(), 'hello\nset job\n')
+})
+
+t('links in the image do not redirect mounts, and its programs have no capabilities', async (ctx) => {
+  const [image, outside] = [busyboxImage(ctx, 'bubblewrap'), ctx.tmp()]
+  writeFileSync(join(outside, 'secret'), '')
+  mkdirSync(join(image.root, 'etc'))
+  for (const path of ['gridnode', 'tmp', 'etc/hosts', 'outside']) {
+    symlinkSync(outside, join(image.root, path))
+  }
+  const script = 'cat input; ls /outside/ 2>/dev/null; awk "/^Cap(Eff|Prm)/ { print \\$2 + 0 }" /proc/$$/status'
+  const task = await submitScript(ctx, await openDriver(ctx), script, { image })
+  await task.ended()
+  assert.equal([task.output(), readdirSync(outside)], ['data\n0\n0\n', ['secret']])
+})
+
+t('Python changes the root where unshare is too old', (ctx) => {
+  const { root } = busyboxImage(ctx, 'bubblewrap')
+  const [program, ...args] = changeRootArguments.at(-1)!
+  const command = ['/bin/sh', '-c', 'pwd; ls /; id -u']
+  const { stdout, stderr } = spawnSync(program!, [...args, root, '/opt', ...command])
+  assert.equal(String(stdout), `/opt\nbin\nopt\n${isRoot ? nobody.uid : process.getuid!()}\n`, String(stderr))
+})
+
+t('GPU jobs require Apptainer, and tasks on several nodes are rejected', (ctx) => {
+  const image = busyboxImage(ctx, 'apptainer')
+  const resources = { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 1, gpusPerTask: 1 }
+  const submission: Submission = {
+    tag: 'feedfacefeedface',
+    jobName: 'gpu',
+    tasks: [{ taskIndex: 0, directory: ctx.tmp() }],
+    command: ['true'],
+    environment: {},
+    resources,
+    image,
+  }
+  assert.equal(checkImage(submission), undefined)
+  assert.match(imageEntry(submission, {}).prefix.join(' '), /\/dev\/kfd.*--rocm.*--nv/)
+  assert.match(checkImage({ ...submission, image: { ...image, runtime: 'bubblewrap' } })!, 'GPU')
+  const chunks = [{ nodes: 2, coresPerNode: 1, memoryBytesPerNode: 0, gpusPerNode: 0 }]
+  assert.match(checkImage({ ...submission, resources: { ...resources, chunks } })!, 'several nodes')
+})
+
+if (isRoot) t('all of it works without root', (ctx) => passesWithoutRoot(ctx, import.meta.filename))
