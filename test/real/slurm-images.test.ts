@@ -32,7 +32,12 @@ function scancel(jobId: string): void {
 }
 
 t('with bubblewrap', async (ctx) => {
-  await checkImageTask(ctx, await openDriver(ctx), { image: busyboxImage(ctx, 'bubblewrap') }, scancel)
+  await checkImageTask(
+    ctx,
+    await openDriver(ctx),
+    { image: busyboxImage(ctx, 'bubblewrap') },
+    scancel,
+  )
 })
 
 t('with bubblewrap, under a job account and at the submission path', async (ctx) => {

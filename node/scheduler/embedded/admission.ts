@@ -2,7 +2,7 @@
 
 import type { Abilities, Submission, SubmitRefusal } from '../driver.ts'
 import { checkImage } from '../processes/image-command.ts'
-import { checkSeenAt, type SandboxOptions } from '../processes/sandbox.ts'
+import { checkReadOnly, checkSeenAt, type SandboxOptions } from '../processes/sandbox.ts'
 import { checkSubmission } from '../tranche-store.ts'
 import { queueName, type EmbeddedConfig } from './config.ts'
 import type { TaskQueue } from './queue.ts'
@@ -29,7 +29,10 @@ export function submitRefusal(
     const words = `unknown queue ${submission.queue}: the only queue is ${queue}`
     return { reason: 'queueUnknown', words }
   }
-  const unsupported = missingAbility(abilities, submission) ?? checkImage(submission, sandbox)
+  const unsupported =
+    missingAbility(abilities, submission) ??
+    checkImage(submission, sandbox) ??
+    (sandbox && submission.readOnly && checkReadOnly(sandbox, submission.readOnly))
   if (unsupported !== undefined) return { reason: 'refused', words: unsupported }
   const checks: readonly [unit: string, limit: number, requested: number][] = [
     ['cores', config.cores, coresPerTask],

@@ -11,7 +11,15 @@
 // Only options of bubblewrap 0.4.0 are used. bubblewrap creates directories with mode 0755, and
 // ignores the SIGTERM that is sent to a task (signal-shield.ts).
 
-import { accessSync, constants, existsSync, lstatSync, readdirSync, readlinkSync } from 'node:fs'
+import {
+  accessSync,
+  constants,
+  existsSync,
+  lstatSync,
+  readdirSync,
+  readlinkSync,
+  realpathSync,
+} from 'node:fs'
 import { dirname, join, normalize, relative, sep } from 'node:path'
 import { messageOf } from '../../system/failure.ts'
 import { SchedulerFailure, type LocalAccount, type TaskImage } from '../driver.ts'
@@ -179,6 +187,18 @@ export function checkSeenAt(seenAt: string): string | undefined {
     return `invalid working directory ${seenAt}: it is a system directory`
   }
   return undefined
+}
+
+/** Returns an error if one of the directories would expose a directory that the sandbox hides. */
+export function checkReadOnly(
+  { hide, hideNow }: SandboxOptions,
+  readOnly: readonly string[],
+): string | undefined {
+  const hidden = [...hide, ...(hideNow?.() ?? [])].flatMap((path) =>
+    existsSync(path) ? [realpathSync(path)] : [],
+  )
+  const exposing = readOnly.find((one) => hidden.some((path) => path === one || isBelow(path, one)))
+  return exposing && `cannot show ${exposing} to a task: it contains files of the daemon`
 }
 
 /** Name of the sandbox's init process, which is not part of the task. */

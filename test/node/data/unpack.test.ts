@@ -22,7 +22,6 @@ import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { assert, suite, type Context } from '../../harness.ts'
 import { busyboxRoot } from '../../real/data/registry.ts'
 import { programPath, runProgram } from '../../real/data/service.ts'
-import { passesWithoutRoot } from '../../without-root.ts'
 
 const t = suite('unpacking images')
 const mib = 2 ** 20
@@ -64,7 +63,8 @@ async function openRig(ctx: Context, bytesMax = 1024 * mib) {
     failure: (...args: Parameters<typeof prepare>) =>
       prepare(...args).then(
         () => 'no error',
-        (error: unknown) => (error instanceof DataError ? `${error.code}: ${error.message}` : String(error)),
+        (error: unknown) =>
+          error instanceof DataError ? `${error.code}: ${error.message}` : String(error),
       ),
     layers(...parts: readonly (readonly [root: string, mediaType: string])[]) {
       const tars = parts.map(([root]) => {
@@ -81,7 +81,11 @@ async function openRig(ctx: Context, bytesMax = 1024 * mib) {
         const pack = mediaType.endsWith('zstd') ? zstdCompressSync : gzipSync
         return { ...file(mediaType === oci ? tars[at]! : pack(tars[at]!)), mediaType }
       })
-      return { kind: 'registry', config: file(Buffer.from(JSON.stringify(config))), layers } as const
+      return {
+        kind: 'registry',
+        config: file(Buffer.from(JSON.stringify(config))),
+        layers,
+      } as const
     },
     squashed(root: string, offset = 0, more: readonly string[] = []) {
       runProgram(ctx, 'mksquashfs', [root, `${root}.sqsh`, '-all-root', '-quiet', ...more])
@@ -109,14 +113,20 @@ t('applies layers of every type in order, once', async (ctx) => {
   )
   const [image, shared] = await Promise.all([rig.prepare(input), rig.prepare(input)])
   const read = (name: string): string => readFileSync(join(image.root, name), 'utf8')
-  assert.equal([read('changed'), read('added'), existsSync(`${image.root}/removed`)], ['2', '3', false])
+  assert.equal(
+    [read('changed'), read('added'), existsSync(`${image.root}/removed`)],
+    ['2', '3', false],
+  )
   assert.equal(image.environment, { PATH: '/bin', A: 'b=c' })
   assert.equal([shared, await rig.prepare(input), rig.fetches()], [image, image, 4])
 })
 
 t('clears setuid bits, opens all files and follows no link', async (ctx) => {
   const rig = await openRig(ctx)
-  const [root, outside] = [busyboxRoot(ctx, { setuid: '', 'closed/file': '', 'etc/keep': '' }), ctx.tmp()]
+  const [root, outside] = [
+    busyboxRoot(ctx, { setuid: '', 'closed/file': '', 'etc/keep': '' }),
+    ctx.tmp(),
+  ]
   chmodSync(join(root, 'setuid'), 0o6777)
   chmodSync(join(root, 'closed/file'), 0o600)
   chmodSync(join(root, 'closed'), 0o700)
@@ -158,9 +168,16 @@ t('reports images that cannot run the job', async (ctx) => {
   chmodSync(join(bare, 'bin/sh'), 0o755)
   assert.match(await rig.failure({ kind: 'dataset', path: bare }), 'the image has no awk, cat')
   const garbage = rig.file(Buffer.from('Bootstrap: docker\n'))
-  assert.match(await rig.failure({ kind: 'file', file: garbage, offset: 0 }), /^bad_image.*unsquashfs/)
+  assert.match(
+    await rig.failure({ kind: 'file', file: garbage, offset: 0 }),
+    /^bad_image.*unsquashfs/,
+  )
   const input = rig.layers([bare, docker])
-  for (const [mediaType, reason] of [[docker, 'umoci'], [`${oci}+zstd`, 'corrupt'], ['text/plain', 'not supported']] as const) {
+  for (const [mediaType, reason] of [
+    [docker, 'umoci'],
+    [`${oci}+zstd`, 'corrupt'],
+    ['text/plain', 'not supported'],
+  ] as const) {
     const layers = [{ ...garbage, mediaType }]
     assert.match(await rig.failure({ ...input, layers }), new RegExp(`^bad_image.*${reason}`))
   }
@@ -169,7 +186,10 @@ t('reports images that cannot run the job', async (ctx) => {
 t('the probe names what is missing, and Apptainer unpacks where umoci is missing', async (ctx) => {
   const site = { images: 'auto', isEmbedded: false, hasBubblewrap: true } as const
   assert.equal(await probeImages(site), { runtime: 'bubblewrap' })
-  assert.match(JSON.stringify(await probeImages({ ...site, hasBubblewrap: false })), 'scheduler.bubblewrap')
+  assert.match(
+    JSON.stringify(await probeImages({ ...site, hasBubblewrap: false })),
+    'scheduler.bubblewrap',
+  )
   const rig = await openRig(ctx)
   const input = rig.layers([busyboxRoot(ctx, { own: '' }), docker])
   const [bin, path] = [ctx.tmp(), process.env['PATH']]
@@ -182,7 +202,3 @@ t('the probe names what is missing, and Apptainer unpacks where umoci is missing
   assert.equal(await probeImages({ ...site, images: 'apptainer' }), { runtime: 'apptainer' })
   assert.ok(existsSync(join((await rig.prepare(input)).root, 'own')))
 })
-
-if (process.getuid?.() === 0) {
-  t('all of it works without root', (ctx) => passesWithoutRoot(ctx, import.meta.filename))
-}

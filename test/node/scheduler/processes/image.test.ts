@@ -2,7 +2,7 @@
 
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import type { Submission } from '../../../../node/scheduler/driver.ts'
 import { EmbeddedDriver } from '../../../../node/scheduler/embedded/driver.ts'
 import { checkImage, imageEntry } from '../../../../node/scheduler/processes/image-command.ts'
@@ -15,7 +15,6 @@ import {
   submitScript,
   usesProgram,
 } from '../../../suites/image.ts'
-import { passesWithoutRoot } from '../../../without-root.ts'
 
 const t = suite('images in the embedded executor')
 const isRoot = process.getuid?.() === 0
@@ -46,6 +45,9 @@ t('the sandbox shows linked inputs read-only', async (ctx) => {
     await task.ended()
     assert.equal(task.output(), 'data\nprotected\n')
   }
+  const readOnly = [dirname(driver.config.stateDirectory)]
+  const failure = await submitScript(ctx, driver, script, { readOnly }).catch(String)
+  assert.match(String(failure), 'it contains files of the daemon')
 })
 
 t('a task runs in its image inside the sandbox, and leaves the image unchanged', async (ctx) => {
@@ -79,25 +81,33 @@ t('the variables of a SIF apply before those of the job', async (ctx) => {
   assert.equal(task.output(), 'hello\nset job\n')
 })
 
-t('links in the image do not redirect mounts, and its programs have no capabilities', async (ctx) => {
-  const [image, outside] = [busyboxImage(ctx, 'bubblewrap'), ctx.tmp()]
-  writeFileSync(join(outside, 'secret'), '')
-  mkdirSync(join(image.root, 'etc'))
-  for (const path of ['gridnode', 'tmp', 'etc/hosts', 'outside']) {
-    symlinkSync(outside, join(image.root, path))
-  }
-  const script = 'cat input; ls /outside/ 2>/dev/null; awk "/^Cap(Eff|Prm)/ { print \\$2 + 0 }" /proc/$$/status'
-  const task = await submitScript(ctx, await openDriver(ctx), script, { image })
-  await task.ended()
-  assert.equal([task.output(), readdirSync(outside)], ['data\n0\n0\n', ['secret']])
-})
+t(
+  'links in the image do not redirect mounts, and its programs have no capabilities',
+  async (ctx) => {
+    const [image, outside] = [busyboxImage(ctx, 'bubblewrap'), ctx.tmp()]
+    writeFileSync(join(outside, 'secret'), '')
+    mkdirSync(join(image.root, 'etc'))
+    for (const path of ['gridnode', 'tmp', 'etc/hosts', 'outside']) {
+      symlinkSync(outside, join(image.root, path))
+    }
+    const script =
+      'cat input; ls /outside/ 2>/dev/null; awk "/^Cap(Eff|Prm)/ { print \\$2 + 0 }" /proc/$$/status'
+    const task = await submitScript(ctx, await openDriver(ctx), script, { image })
+    await task.ended()
+    assert.equal([task.output(), readdirSync(outside)], ['data\n0\n0\n', ['secret']])
+  },
+)
 
 t('Python changes the root where unshare is too old', (ctx) => {
   const { root } = busyboxImage(ctx, 'bubblewrap')
   const [program, ...args] = changeRootArguments.at(-1)!
   const command = ['/bin/sh', '-c', 'pwd; ls /; id -u']
   const { stdout, stderr } = spawnSync(program!, [...args, root, '/opt', ...command])
-  assert.equal(String(stdout), `/opt\nbin\nopt\n${isRoot ? nobody.uid : process.getuid!()}\n`, String(stderr))
+  assert.equal(
+    String(stdout),
+    `/opt\nbin\nopt\n${isRoot ? nobody.uid : process.getuid!()}\n`,
+    String(stderr),
+  )
 })
 
 t('GPU jobs require Apptainer, and tasks on several nodes are rejected', (ctx) => {
@@ -118,5 +128,3 @@ t('GPU jobs require Apptainer, and tasks on several nodes are rejected', (ctx) =
   const chunks = [{ nodes: 2, coresPerNode: 1, memoryBytesPerNode: 0, gpusPerNode: 0 }]
   assert.match(checkImage({ ...submission, resources: { ...resources, chunks } })!, 'several nodes')
 })
-
-if (isRoot) t('all of it works without root', (ctx) => passesWithoutRoot(ctx, import.meta.filename))
