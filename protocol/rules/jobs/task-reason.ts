@@ -44,7 +44,7 @@ export function exitCodeText(code: number): string {
 export function exitCodeAdvice(code: number | undefined): string | undefined {
   if (code === 126) return 'check its execute permission, its #! line and its architecture'
   return code === 127
-    ? 'the site lacks the program or its interpreter; load its module, send it with --in, or ' +
-        'select a site with --require'
+    ? 'the site or image lacks the program or its interpreter; load its module, provide it with ' +
+        '--in or --image, or select a site with --require'
     : undefined
 }
