@@ -3,7 +3,15 @@
 // whole check only
 // takes 30 s
 
-import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import { openHttpClient } from '../../../node/data/client.ts'
 import { presign, s3Secret, s3SettingsOf } from '../../../node/data/s3.ts'
@@ -154,10 +162,23 @@ t("a job reads the uploads of a finished parent with the user's key", async () =
   const options = ['--sites=a.example', '--out=result', '--out-to=s3://lab/finished/']
   const parent = await submit('echo first >result', options)
   await outputOf(parent)
-  const after = ['--sites=b.example', `--after=${parent}`]
+  const after = ['--sites=b.example', `--after=afterok:${parent}`]
   const anonymous = { AWS_ACCESS_KEY_ID: '', AWS_SECRET_ACCESS_KEY: '' }
   assert.match((await trySubmit('true', after, anonymous)).err, /credentials were deleted/)
   assert.equal(await outputOf(await submit('cat result', after)), 'first\n')
+})
+
+t('a backup has no secrets, and a job that has lost them fails with a clear message', async () => {
+  await s3.request('PUT', 'lab/own', 'own\n')
+  const job = await submit('true', ['--sites=b.example', '--hold', '--in=s3://lab/own'])
+  const backup = join(directory, 'backup')
+  assert.equal((await gridnode(['backup', backup])).code, 0)
+  assert.equal(leaks([{ ...home, directory: backup }]), [])
+  rmSync(join(home.directory, 'secrets', job))
+  await gridnode(['release', job])
+  assert.equal((await ended(home, job)).state, 'failed')
+  const { out } = await gridnode(['status', job])
+  assert.match(out, /no\s+longer\s+has\s+the\s+credentials/)
 })
 
 t('a wrong key, object or bucket is reported before a job exists', async () => {
