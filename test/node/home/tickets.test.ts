@@ -2,6 +2,7 @@
 
 import { readdirSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { endpoints } from '../../../node/api/endpoints/table.ts'
 import { openHttpClient } from '../../../node/data/client.ts'
 import type { TicketSource } from '../../../node/data/interface.ts'
 import { openTicketService } from '../../../node/home/ticket-service.ts'
@@ -68,7 +69,13 @@ async function openHome(ctx: Context, tasks = 3) {
   const numbers = Array.from({ length: tasks }, (_, task) => task)
   const sources = numbers.map((task) => ({ ...source(task), task }))
   const { tree, list } = await storeList(dataListPath, sources)
-  const data = { list, out_to: { url: `${origin}/lab/out/`, secret: 's3' } }
+  const data = {
+    list,
+    origins: [origin],
+    datasets: [],
+    task_bytes_max: 1,
+    out_to: { url: `${origin}/lab/out/`, secret: 's3' },
+  }
   const client = openHttpClient({ policy: () => ({ from: [], never: [] }) })
   const logger = createLogger({
     level: 'error',
@@ -117,7 +124,7 @@ async function openHome(ctx: Context, tasks = 3) {
   const read = (name: string | number, secret?: string) =>
     use(tickets.forSource(tranche, source(name, secret)))
   const secrets = join(directory, 'secrets')
-  return { state, put, storeList, start, tickets, submit, finish, read, secrets }
+  return { tables, state, put, storeList, start, tickets, submit, finish, read, secrets }
 }
 
 t('the file is private, and exists only while its job is open', async (ctx) => {
@@ -239,3 +246,12 @@ t(
     assert.match(await submit([], { id: '4'.repeat(12) as JobId, fields }), /were deleted/)
   },
 )
+
+t('the console refuses to resubmit a job with remote data', async (ctx) => {
+  const { submit, tables } = await openHome(ctx)
+  await submit([s3])
+  const again = endpoints.find(({ path }) => path === '/v1/view/jobs/:id/again')!
+  const caller = { via: 'browser', viewer: { user: 'ada', key: 'ada', isAdmin: true } }
+  const reply = await again.handle({ tables } as never, { id: job }, caller as never)
+  assert.match(JSON.stringify(reply), /resubmit it with gridnode submit/)
+})
