@@ -154,13 +154,9 @@ async function collectResults(
     const { signal } = options
     let sent: readonly UploadedFile[] | undefined
     const collected = await collect({
-      external: {
-        // The inputs of a restarted task include the outputs of its earlier runs.
-        skipsInputs: returnsChangedFiles(document) && !tranche.restarts,
-        async send(files) {
-          // The collection is repeated while the spool is full.
-          sent ??= await uploadOutputs(parts, { work, task, target, signal }, files)
-        },
+      async external(files) {
+        // The collection is repeated while the spool is full.
+        sent ??= await uploadOutputs(parts, { work, task, target, signal }, files)
       },
     })
     const uploaded = sent ?? []

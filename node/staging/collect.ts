@@ -19,7 +19,7 @@ import { streamNames } from '../../protocol/rules/jobs/results.ts'
 import { codeOf } from '../system/failure.ts'
 import type { ChunkStore } from './chunk-store.ts'
 import { isWithin, openAny, openDirectory, realPathOf } from './confined.ts'
-import { equalsInput, externalFile, type ExternalFile } from './external-files.ts'
+import { externalFile, type ExternalFile } from './external-files.ts'
 import { openOutputFilter } from './output-filter.ts'
 import { StagingError } from './staging-error.ts'
 import { storeTree } from './stored-tree.ts'
@@ -47,15 +47,11 @@ export interface CollectOptions {
   /** Identifies the host's own links to sources and data sets, which are not results. */
   readonly isStagedLink?: ((path: string, target: string) => boolean) | undefined
   /** Sends the output files elsewhere. Only the streams and empty directories enter the tree. */
-  readonly external?: External | undefined
+  readonly external?: SendFiles | undefined
 }
 
-export interface External {
-  /** Whether unchanged inputs are collected as usual instead. */
-  readonly skipsInputs: boolean
-  /** Is called once, after the walk. The files can be opened until it returns. */
-  send(files: readonly ExternalFile[]): Promise<void>
-}
+/** Is called once, after the walk. The files can be opened until it returns. */
+export type SendFiles = (files: readonly ExternalFile[]) => Promise<void>
 
 export interface Collected extends BuiltTree {
   readonly treeHash: Hash
@@ -80,8 +76,6 @@ export async function collectTree(
   const filter = openOutputFilter(patterns, streams)
   const top = { handle: root, path: await realPathOf(root) }
   const roots = [top.path, ...(seenAt === undefined ? [] : [seenAt])]
-  const skipped = external?.skipsInputs ? options.inputs?.files : undefined
-  const inputs = new Map(skipped?.map((file) => [file.path, file]))
   const sent: ExternalFile[] = []
   // Without patterns, the directory need not be searched.
   if (patterns.length > 0)
@@ -93,7 +87,7 @@ export async function collectTree(
         filter.takes(path, kind) || (kind === 'file' && filter.isShadowed(path)),
       async file(path, handle, stats) {
         if (filter.isShadowed(path)) return noteShadowed(builder, options, { path, stats })
-        if (!external || (await equalsInput(handle, stats, inputs.get(path)))) {
+        if (!external) {
           await builder.file(path, handle, stats)
         } else if (sent.push(await externalFile(top, path, handle)) > limits.filesPerManifest) {
           throw new StagingError('TREE_TOO_LARGE', `more than ${limits.filesPerManifest} files`)
@@ -115,7 +109,7 @@ export async function collectTree(
       problem: (problem) => builder.problem(problem),
       signal,
     })
-  await external?.send(sent)
+  await external?.(sent)
   if (streams) for (const name of await addStreams(root, builder)) filter.note(name, 'file')
   return storeCollected(builder, filter.missing(), options)
 }

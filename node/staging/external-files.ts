@@ -1,12 +1,9 @@
 // Gives access to output files that are sent elsewhere instead of being stored in the spool. A file
 // is found during the walk and opened later, again without following any link.
 
-import type { Stats } from 'node:fs'
 import type { FileHandle } from 'node:fs/promises'
 import { relative } from 'node:path'
-import { sha256Hex } from '../../protocol/base/crypto.ts'
 import { limits } from '../../protocol/base/limits.ts'
-import { chunkLength, type ManifestFile } from '../../protocol/rules/jobs/manifest.ts'
 import {
   openAny,
   openDirectories,
@@ -41,23 +38,6 @@ export async function externalFile(
       return await reopenForReading(file)
     },
   }
-}
-
-/** Returns whether a file still has the content of the input at its path. */
-export async function equalsInput(
-  found: FileHandle,
-  stats: Stats,
-  input: ManifestFile | undefined,
-): Promise<boolean> {
-  if (input?.sizeBytes !== stats.size) return false
-  await using file = await reopenForReading(found)
-  const buffer = Buffer.allocUnsafe(Math.min(limits.chunkBytes, stats.size))
-  for (const [index, hash] of input.chunks.entries()) {
-    const bytes = buffer.subarray(0, chunkLength(stats.size, index))
-    const length = await readAll(file, bytes, index * limits.chunkBytes)
-    if (length < bytes.length || sha256Hex(bytes) !== hash) return false
-  }
-  return true
 }
 
 /** Reads exactly this range. @throws FILE_CHANGED if the file is shorter */

@@ -262,12 +262,10 @@ t('each task of an array has its own directory, and a failed upload comes home',
   const listed = await gridnode(['fetch', '--list', `${uploaded}[5]`, '--only=*.txt'])
   assert.match(listed.out, /^SIZE.*\n.*\/token\/out\/5\/b\.txt\n$/)
   const fetched = await gridnode(['fetch', `${rejected}[4-5]`, 'some', '--only=*.csv', '--only=x'])
-  assert.equal(readdirSync(join(directory, 'some'), { recursive: true }).toSorted(), [
-    '4',
-    '4/a.csv',
-    '5',
-    '5/a.csv',
-  ])
+  assert.equal(
+    readdirSync(join(directory, 'some'), { recursive: true, encoding: 'utf8' }).toSorted(),
+    ['4', '4/a.csv', '5', '5/a.csv'],
+  )
   assert.match(
     fetched.err,
     /and 2 more: the upload to .*403\s+Forbidden.*--only 'x' matches no result/s,

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { openHttpClient } from '../../../node/data/client.ts'
 import { uploadFile, type Upload } from '../../../node/data/upload.ts'
 import { openChunkStore } from '../../../node/staging/chunk-store.ts'
-import type { External } from '../../../node/staging/collect.ts'
+import type { SendFiles } from '../../../node/staging/collect.ts'
 import { openWorkspace } from '../../../node/staging/workspace.ts'
 import type { TrancheId } from '../../../protocol/base/ids.ts'
 import { parseOutputPatterns } from '../../../protocol/rules/jobs/output-patterns.ts'
@@ -102,7 +102,7 @@ t('outputs bypass the spool and its limit, and no link leads out of the director
   const patterns = parseOutputPatterns(['**', 'absent'])
   assert.ok(patterns.ok)
   const contents: Record<string, string> = {}
-  const send: External['send'] = async (files) => {
+  const send: SendFiles = async (files) => {
     for (const file of files) {
       await using handle = await file.open()
       contents[file.path] = await handle.readFile('utf8')
@@ -115,7 +115,7 @@ t('outputs bypass the spool and its limit, and no link leads out of the director
     owner: 'test',
     bytesMax: 1,
     streams: true,
-    external: { skipsInputs: false, send },
+    external: send,
   })
   assert.equal(contents, { inner: join(directory, 'out'), 'out/file': join(directory, 'out') })
   assert.equal([manifest.files, missing, readdirSync(outside)], [[], ['absent'], ['file']])

@@ -139,7 +139,7 @@ t(
     await home.finish(first, 0, uploads({ '../other': 'x' }))
     await home.submit(fourth, {}, {}, first)
     assert.match(
-      String(await home.merge(fourth).catch(String)),
+      await home.merge(fourth).then(() => '', String),
       /true: .*invalid or duplicate path/,
     )
   },
