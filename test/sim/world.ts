@@ -8,6 +8,7 @@ import type { Answer } from '../../protocol/machine/model/effects.ts'
 import { encodeMessage } from '../../protocol/machine/model/messages.ts'
 import type { SignedJob } from '../../protocol/rules/jobs/job.ts'
 import { encodeJoinRequest } from '../../protocol/rules/ledger/membership.ts'
+import { simulatedPieces } from './actors/pieces.ts'
 import { checkAllowances } from './allowances.ts'
 import { checkIndex } from './checks/check-index.ts'
 import { checkLeases } from './checks/lives.ts'
@@ -149,7 +150,13 @@ export function createWorld(profile: Profile, options: WorldOptions = {}): World
       world.ask(machine, {
         times: 1_000,
         before: () => void machine.spool.inputs.add(signed.id),
-        ask: (request) => ({ kind: 'jobSubmitted', request, job: signed, ...(alter && { alter }) }),
+        ask: (request) => ({
+          kind: 'jobSubmitted',
+          request,
+          job: signed,
+          ...(alter && { alter }),
+          ...simulatedPieces(signed.document),
+        }),
         answered(answer) {
           log(`user: ${signed.document.name} (${signed.id}) ${answer.kind}`)
           if (answer.kind === 'submitted') job.answered = true

@@ -17,6 +17,7 @@ import type { Effect } from '../../../protocol/machine/model/effects.ts'
 import type { BidderResponse, EventOf } from '../../../protocol/machine/model/events.ts'
 import { taskKey, type CoreTables } from '../../../protocol/machine/model/tables.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import { simulatedStaging } from '../actors/pieces.ts'
 import { sourceFailures } from '../actors/sources.ts'
 import { demand } from '../checks/oracle.ts'
 import { outcomeOf } from './batch-scheduler.ts'
@@ -183,6 +184,9 @@ function stage(machine: Machine, process: Process, { id, over }: Named): void {
     )
     if (failures.length > 0) {
       return result(machine, process, { kind: 'trancheSourcesFailed', tranche: id, failures })
+    }
+    if (job.document.data) {
+      process.loop.push({ kind: 'trancheStagingProgressed', tranche: id, staged: simulatedStaging })
     }
     spool.workspaces.add(id)
     result(machine, process, { kind: 'trancheStaged', tranche: id })
