@@ -160,7 +160,7 @@ export function readEach(text: string): Outcome<string, string> {
 export function readPyxisImage(text: string): Outcome<string, string> {
   if (/^\.{0,2}\/|\.(sqsh|squashfs|sif)$/.test(text) && !isUrl(text)) return ok(text)
   const reference = text.replace(/^docker:\/\//, '').replace(/^[^@/#]+@(?=[^/#]+#)/, '')
-  if (reference === '' || isUrl(reference)) return refuse('REGISTRY/NAME:TAG, or a path')
+  if (!/^[!-~]+$/.test(reference) || isUrl(reference)) return refuse('REGISTRY/NAME:TAG, or a path')
   // In a directive, an unescaped # starts a comment, which leaves only the registry.
   if (/^([^/#:]+\.[^/#:]+|localhost)(:[0-9]+)?$/.test(reference)) {
     return refuse('an image after the registry (in a directive, write # as \\# or /)')
