@@ -7,8 +7,8 @@ import { rangesSize } from '../../protocol/base/ranges.ts'
 import { unshape } from '../../protocol/base/shape.ts'
 import { formatBytes, formatCredits } from '../../protocol/base/units.ts'
 import { ceilingsText, type Constraints } from '../../protocol/rules/jobs/constraints.ts'
+import { dataListPath } from '../../protocol/rules/jobs/data/data-list.ts'
 import { signJob, type JobDocument } from '../../protocol/rules/jobs/job.ts'
-import { sizeOf } from '../../protocol/rules/jobs/manifest.ts'
 import { piecesOf } from '../../protocol/rules/market/locality/pieces.ts'
 import type { Directives } from '../../protocol/scripts/directives.ts'
 import type { JobRequest } from '../../protocol/scripts/job-document.ts'
@@ -26,7 +26,7 @@ import { summaryText } from '../submit/data/data-text.ts'
 import { readInputTree } from '../submit/data/input-tree.ts'
 import { inputNames, resolveWorkInputs } from '../submit/data/job-inputs.ts'
 import { warnOfInputs } from '../submit/input-warnings.ts'
-import { requireProgram } from '../submit/inputs.ts'
+import { requireProgram, totalBytes } from '../submit/inputs.ts'
 import { jobDocument } from '../submit/job-request.ts'
 import {
   checkExpressions,
@@ -381,8 +381,9 @@ async function runSubmit(context: Context): Promise<number> {
   if (json) await terminal.out.write(waits ? '' : jsonText(response))
   else if (args.flag('quiet')) await terminal.out.write(`${response.job}\n`)
   else {
-    const sizeBytes = sizeOf(snapshot.manifest)
-    const sent = { files: snapshot.files, sizeBytes, bytes: sentBytes, choice }
+    const files = snapshot.manifest.files.filter(({ path }) => path !== dataListPath)
+    const sizeBytes = totalBytes(files)
+    const sent = { files: files.length, sizeBytes, bytes: sentBytes, choice }
     await terminal.out.write(submittedText(context, response, { ...document, ...signed }, sent))
   }
   if (!waits) return exitCodes.done

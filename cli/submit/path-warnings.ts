@@ -10,6 +10,7 @@ import {
   ownSoftwareFix,
   remoteDataFix,
   siteDirectoryWarnings,
+  stepImageWarnings,
   submissionWarnings,
   type ScriptLine,
   type ScriptWarning,
@@ -71,6 +72,7 @@ export function pathWarnings(job: JobFiles): readonly string[] {
       ...siteDirectoryWarnings(lines, (variable) => isOwnDirectory(job, variable)),
       ...(hasSoftware ? [] : namedEnvironmentWarnings(lines)),
       ...submissionWarnings(lines),
+      ...(job.staysHome ? [] : stepImageWarnings(lines)),
       ...(hasSoftware ? [] : homeSoftwareWarnings(lines, job.env['HOME'])),
       ...named.flatMap((one) => {
         const why = missingReason(job, one)

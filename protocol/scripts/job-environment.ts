@@ -9,6 +9,7 @@ import {
 } from '../rules/jobs/job-variables.ts'
 import type { Dialect, JobDocument } from '../rules/jobs/job.ts'
 import { looksSecret } from '../rules/jobs/secret-variables.ts'
+import { hasQuery } from './options/data-options.ts'
 import type { JobOptions } from './options/job-options.ts'
 
 export interface EnvironmentRequest {
@@ -82,17 +83,14 @@ export function inheritedVariables({ options, env }: EnvironmentRequest): {
   )
   // Inside a job, the scheduler's variables describe that job.
   const isInJob = ['SLURM_JOB_ID', 'PBS_JOBID', 'LSB_JOBID', 'SGE_TASK_ID'].some((id) => id in env)
-  // [DATA-8] A variable that contains a token is a secret, whatever its name.
-  const tokens = new Set(
-    [options.outTo, ...(options.inputs ?? []).map(({ source }) => source)].map((url) => url?.token),
-  )
+  const isUrlSecret = urlSecretCheck(options)
   let remaining = inheritedLengthMax
   for (const [name, value] of Object.entries(env)) {
     if (value === undefined || named.has(name)) continue
     if (isSessionVariable(name)) {
       const isExpected = isInJob || !isSchedulerVariable(name) || commonSettings.test(name)
       if (!isExpected) withheld.scheduler.push(name)
-    } else if (tokens.has(name) || looksSecret(name, value)) withheld.secret.push(name)
+    } else if (isUrlSecret(name, value) || looksSecret(name, value)) withheld.secret.push(name)
     else if (!isPossibleVariable(name, value) || name.length + value.length > remaining) {
       withheld.unfit.push(name)
     } else {
@@ -101,4 +99,18 @@ export function inheritedVariables({ options, env }: EnvironmentRequest): {
     }
   }
   return { sent, withheld }
+}
+
+/** [DATA-8] Detects variables with the token or query of one of the job's URLs, whatever their name. */
+function urlSecretCheck({
+  inputs = [],
+  outTo,
+}: JobOptions): (name: string, value: string) => boolean {
+  const urls = [outTo, ...inputs.map(({ source }) => source)].filter((url) => url !== undefined)
+  const tokens = new Set(urls.map(({ token }) => token))
+  const queries = urls
+    .filter(({ url }) => hasQuery(url))
+    .map(({ url }) => url.slice(url.indexOf('?') + 1))
+  return (name, value) =>
+    tokens.has(name) || queries.some((query) => value === query || value.includes(`?${query}`))
 }

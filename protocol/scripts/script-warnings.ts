@@ -102,3 +102,14 @@ export function submissionWarnings(lines: readonly ScriptLine[]): readonly Scrip
     })
     .slice(0, 1)
 }
+
+/** Warns about a container for one job step, which works only at sites with pyxis. */
+export function stepImageWarnings(lines: readonly ScriptLine[]): readonly ScriptWarning[] {
+  const text =
+    'the container options of srun work only at sites that have pyxis; to run the entire job in ' +
+    'the image at any site, use #SBATCH --container-image or --image'
+  return lines
+    .filter((one) => /\s--container-image[=\s]/.test(one.text))
+    .slice(0, 1)
+    .map(({ line }) => ({ line, text }))
+}

@@ -74,5 +74,5 @@ export async function packWithData(
   }))
   const added = [{ ...list, executable: 0 as const }, ...(await hashInputs(images, chunks, line))]
   const snapshot = packSnapshot({ ...manifest, files: [...manifest.files, ...added] }, chunks)
-  return { ...snapshot, files: snapshot.files - 1, data: key }
+  return { ...snapshot, data: key }
 }

@@ -41,17 +41,14 @@ export async function pinSource(connection: Connection, request: PinRequest): Pr
   const [, start, total] = /^bytes (\d+)-\d+\/(\d+)$/.exec(headers['content-range'] ?? '') ?? []
   const fileBytes = Number(total ?? (status === 200 ? headers['content-length'] : undefined))
   if (!Number.isSafeInteger(fileBytes)) {
-    throw new DataError(
-      'unavailable',
-      `${url} does not report its size; download it, and use --in PATH`,
-    )
+    throw new DataError('denied', `${url} does not report its size; download it, and use --in PATH`)
   }
   if (bytes && bytes.last >= fileBytes) {
     const range = `bytes=${bytes.first}-${bytes.last}`
     throw new DataError('changed', `${url} has ${fileBytes} bytes, so ${range} exceeds it`)
   }
   if (first > 0 && Number(start) !== first) {
-    throw new DataError('unavailable', `${url} does not support ranges; remove ,bytes=`)
+    throw new DataError('denied', `${url} does not support ranges; remove ,bytes=`)
   }
   const sizeBytes = bytes ? bytes.last - first + 1 : fileBytes
   const source = { url, size_bytes: sizeBytes, ...(bytes && { offset: first }) }
@@ -63,7 +60,7 @@ export async function pinSource(connection: Connection, request: PinRequest): Pr
   if (validator.test(etag) && !etag.startsWith('W/')) return { ...source, etag }
   if (validator.test(modified)) return { ...source, last_modified: modified }
   if (sizeBytes === 0) return { ...source, sha256: emptyHash }
-  throw new DataError('unavailable', `${url} does not report its version; add ,sha256=HEX`)
+  throw new DataError('denied', `${url} does not report its version; add ,sha256=HEX`)
 }
 
 async function verify(
@@ -113,7 +110,12 @@ async function get(
 
 function requireSuccess(url: string, { status }: HttpResponse): void {
   if (status === 200 || status === 206) return
-  throw new DataError(statusError(status).code, `${url}: ${statusText(status)}`)
+  // A misspelled option, or the `=NAME` of a local input, has become part of the URL.
+  const hint =
+    status === 404 && /[,=][^/]*$/.test(url)
+      ? ' (the options of a URL are ,name= ,sha256= ,bytes= and ,token=)'
+      : ''
+  throw new DataError(statusError(status).code, `${url}: ${statusText(status)}${hint}`)
 }
 
 /** Reads a short body to its end, so that the connection can be reused. */

@@ -54,6 +54,7 @@ export interface DataRequest {
 }
 
 interface Resolving extends Resolver {
+  readonly terminal: Terminal
   readonly request: DataRequest
   readonly entries: DataEntry[]
   readonly local: PlacedInput[]
@@ -61,6 +62,9 @@ interface Resolving extends Resolver {
 }
 
 const concurrentPins = 16
+const attemptsMax = 3
+const retryDelayMs = 250
+const retryWithinMs = 10_000
 
 /** @throws CommandFailure with the code `bad_source`, `bad_image`, `no_input` or `usage` */
 export async function resolveData(terminal: Terminal, request: DataRequest): Promise<ResolvedData> {
@@ -77,6 +81,7 @@ export async function resolveData(terminal: Terminal, request: DataRequest): Pro
     secrets: new Map(),
     origins,
     notes: new Set(queryWarnings(request)),
+    terminal,
     request,
     entries: [],
     local: [],
@@ -261,7 +266,7 @@ async function pinAll(
       state.line.show(
         `checking sources  ${bar(done, inputs.length, 26)}  ${done} of ${inputs.length}`,
       )
-      pinned[at] = await resolveUrl(state, source!).catch((error: unknown) => {
+      pinned[at] = await resolveWithRetries(state, source!).catch((error: unknown) => {
         if (task !== undefined && error instanceof DataError && error.code === 'gone')
           return undefined
         throw error
@@ -271,6 +276,22 @@ async function pinAll(
   }
   await Promise.all(Array.from({ length: concurrentPins }, worker))
   return pinned
+}
+
+/** Retries quick, temporary failures, so that one of many requests does not fail the submission. */
+async function resolveWithRetries(state: Resolving, source: UrlOption): Promise<PlacedSource[]> {
+  const { terminal, signal } = state
+  const deadlineEpochMs = terminal.nowEpochMs() + retryWithinMs
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await resolveUrl(state, source)
+    } catch (error) {
+      const isTemporary = error instanceof DataError && error.code === 'unavailable'
+      if (!isTemporary || attempt === attemptsMax || terminal.nowEpochMs() > deadlineEpochMs)
+        throw error
+      await terminal.sleep(retryDelayMs * attempt, signal)
+    }
+  }
 }
 
 function requireNone(missing: readonly Expanded[]): void {

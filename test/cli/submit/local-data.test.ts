@@ -193,13 +193,13 @@ local('warnings name images and remote data, unless the job has an image', (ctx)
   writeFiles(root, { 'env/conda-meta/x': '', 'env/bin/python': '', 'db/ref.fa': '' })
   const warningsOf = (hasImage: boolean) =>
     pathWarnings({
-      script: `conda activate lab\n${root}/env/bin/python\ncat ${root}/db/ref.fa`,
+      script: `conda activate lab\n${root}/env/bin/python\ncat ${root}/db/ref.fa\nsrun --container-image=x true`,
       directory: ctx.tmp(),
       env: {},
       staysHome: false,
       hasImage,
       isSent: () => false,
     }).map((text) => /--image|--in URL.*data:NAME/.exec(text)?.[0].slice(0, 8))
-  assert.equal(warningsOf(false), ['--image', '--image', '--in URL'])
-  assert.equal(warningsOf(true), ['--in URL'])
+  assert.equal(warningsOf(false), ['--image', '--image', '--in URL', '--image'])
+  assert.equal(warningsOf(true), ['--in URL', '--image'])
 })

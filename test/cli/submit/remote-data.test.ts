@@ -1,4 +1,6 @@
 // Tests how `submit` pins URLs, lists buckets and resolves images, against real servers.
+//
+// whole check only
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -23,6 +25,7 @@ remote('[DATA-1] pins a URL by its ETag, date or checksum', async (ctx) => {
       'location /whole/ { max_ranges 0; }',
       `location /weak/ { etag off; add_header ETag 'W/"1"'; }`,
       'location = /generated { return 200 "abc"; }',
+      'location = /busy { return 503; }',
       'location /stream/ { ssi on; ssi_types *; }',
       `location = /moved { return 302 ${mirror.origin}/there; }`,
     ],
@@ -69,6 +72,8 @@ remote('[DATA-1] pins a URL by its ETag, date or checksum', async (ctx) => {
 
   const errors = {
     missing: '/missing: 404 Not Found. Nothing was submitted.',
+    'ref.fa=x': '404 Not Found (the options of a URL are ,name=',
+    busy: '/busy: 503 Service Unavailable.',
     generated: '/generated does not report its version; add ,sha256=HEX',
     'stream/z': 'does not report its size',
     [`ref.fa,sha256=${hashOf('x')}`]: `has the SHA-256 ${hashOf('0123456789')}, not ${hashOf('x')}`,
@@ -112,20 +117,30 @@ remote('[DATA-8] sends tokens and queries beside the job, and reports that', asy
     ],
   })
   writeFiles(web.root, { private: 'p', signed: 's' })
-  const at = await dataBench(ctx, { LAB: 'opensesame', COLOR: 'blue', AWS_SECRET_ACCESS_KEY: 'k' })
-  const lines = ['#SBATCH --export=ALL', `#GRID --in ${web.origin}/private,token=LAB`]
+  const at = await dataBench(ctx, {
+    LAB: 'opensesame',
+    COLOR: 'blue',
+    LINK: 'x?v=7',
+    AWS_SECRET_ACCESS_KEY: 'k',
+  })
+  const lines = [
+    '#SBATCH --export=ALL',
+    `#GRID --in ${web.origin}/private,token=LAB`,
+    `#GRID --out x --out-to ${web.origin}/up/?v=7`,
+  ]
   writeFiles(at.cwd, { 'job.sh': ['#!/bin/sh', ...lines, 'cat private'].join('\n') })
   const ran = await at.command('submit', 'job.sh')
   assert.match(ran.err, `note: the token in LAB is passed unchanged to the site that runs the job`)
   const { document, secrets, job } = at.received()
   assert.equal(secrets, [
     { kind: 'token', name: 'secret-0', origin: web.origin, token: 'opensesame' },
+    { kind: 'query', name: 'secret-1', origin: web.origin, query: 'v=7' },
   ])
   assert.equal(
-    ['COLOR', 'LAB', 'AWS_SECRET_ACCESS_KEY'].map((name) =>
+    ['COLOR', 'LAB', 'LINK', 'AWS_SECRET_ACCESS_KEY'].map((name) =>
       document.environment.some((one) => one.name === name),
     ),
-    [true, false, false],
+    [true, false, false, false],
   )
   assert.ok(!(job + ran.out + ran.err).includes('opensesame'))
 
