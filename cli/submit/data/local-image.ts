@@ -5,7 +5,9 @@ import { execFile } from 'node:child_process'
 import { closeSync, existsSync, fstatSync, mkdtempSync, openSync, readSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { clearInterval, setInterval } from 'node:timers'
 import { promisify } from 'node:util'
+import { formatBytes } from '../../../protocol/base/units.ts'
 import { failure, messageOf } from '../../base/failure.ts'
 import type { LiveLine } from '../../base/progress.ts'
 import type { Terminal } from '../../base/terminal.ts'
@@ -19,6 +21,7 @@ export interface LocalImage extends ImageFile {
   close(): void
 }
 
+const progressEveryMs = 250
 const packTimeoutMs = 6 * 3_600_000
 
 /** @throws CommandFailure `bad_image` */
@@ -35,8 +38,7 @@ export async function openLocalImage(
   if (!status.isFile() && !status.isDirectory()) {
     throw failure('bad_image', `image ${shown} is neither a file nor a directory`)
   }
-  if (status.isDirectory()) line.show(`packing ${shown}`, true)
-  const fd = status.isFile() ? openFile(path) : await pack(path, env).finally(() => line.clear())
+  const fd = status.isFile() ? openFile(path) : await pack(path, env, line)
   const sizeBytes = fstatSync(fd).size
   const image = identifyImage((offset, length) => {
     const bytes = Buffer.alloc(length)
@@ -59,7 +61,7 @@ function openFile(path: string): number {
 }
 
 /** Returns the descriptor of a deleted file, so that an interrupted upload leaves nothing behind. */
-async function pack(root: string, env: Terminal['env']): Promise<number> {
+async function pack(root: string, env: Terminal['env'], line: LiveLine): Promise<number> {
   if (existsSync(join(root, 'oci-layout'))) {
     const fix = "unpack it with 'umoci raw unpack', or push it to a registry"
     throw failure('bad_image', `${root} is an OCI layout, not a root file system; ${fix}`)
@@ -72,6 +74,9 @@ async function pack(root: string, env: Terminal['env']): Promise<number> {
       timeout: packTimeoutMs,
       maxBuffer: 64 * 2 ** 20,
     })
+  const progress = setInterval(() => {
+    line.show(`packing the image  ${formatBytes(statusOf(file)?.size ?? 0)} written`)
+  }, progressEveryMs)
   try {
     // Before 4.4, as in RHEL 8, mksquashfs cannot produce the same bytes twice.
     const { stdout } = await mksquashfs(['-version'])
@@ -88,6 +93,8 @@ async function pack(root: string, env: Terminal['env']): Promise<number> {
         : stderr?.trim().split('\n').slice(0, 3).join('; ') || messageOf(error)
     throw failure('bad_image', `cannot pack image ${root}: ${reason}`)
   } finally {
+    clearInterval(progress)
+    line.clear()
     rmSync(directory, { recursive: true, force: true })
   }
 }
