@@ -87,7 +87,8 @@ t('a host that is killed in the middle receives at most 1.1 of the file', async 
 })
 
 t('a redirect to an origin that is not allowed makes no connection', async (ctx) => {
-  const content = contentOf('redirect', 100)
+  // The command would download a small file itself, to verify its checksum.
+  const content = contentOf('redirect', 65 * mebibyte)
   const inner = await startScriptedServer(ctx, (_, response) => response.end(content))
   // Only the command's request for the first byte is served directly.
   handle = (request, response) =>
