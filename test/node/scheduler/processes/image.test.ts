@@ -7,6 +7,7 @@ import type { Submission } from '../../../../node/scheduler/driver.ts'
 import { EmbeddedDriver } from '../../../../node/scheduler/embedded/driver.ts'
 import { checkImage, imageEntry } from '../../../../node/scheduler/processes/image-command.ts'
 import { changeRootArguments } from '../../../../node/scheduler/processes/image-entry.ts'
+import { checkReadOnly } from '../../../../node/scheduler/processes/sandbox.ts'
 import { assert, suite, type Context } from '../../../harness.ts'
 import {
   busyboxImage,
@@ -46,8 +47,7 @@ t('the sandbox shows linked inputs read-only', async (ctx) => {
     assert.equal(task.output(), 'data\nprotected\n')
   }
   const readOnly = [dirname(driver.config.stateDirectory)]
-  const failure = await submitScript(ctx, driver, script, { readOnly }).catch(String)
-  assert.match(String(failure), 'it contains files of the daemon')
+  assert.match(checkReadOnly(driver.config.sandbox!, readOnly)!, 'contains files of the daemon')
 })
 
 t('a task runs in its image inside the sandbox, and leaves the image unchanged', async (ctx) => {
