@@ -250,7 +250,8 @@ function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>):
   // Directories below /tmp or another hidden directory are hidden along with it.
   const isRoot = process.getuid?.() === 0 && !task.account
   const fromRoot = isRoot ? [hiddenFromRoot] : []
-  const isSystem = options.view === 'system'
+  // A task in an image sees nothing else. Mounts that the wrappers do not need only slow its start.
+  const isSystem = options.view === 'system' || image !== undefined
   // Top-level symbolic links, such as /home to /usr/home, reveal nothing by themselves.
   const foreign = !isSystem
     ? []
@@ -267,7 +268,7 @@ function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>):
       ...(options.hideNow?.() ?? []),
     ]),
   ].filter((path) => existsSync(path))
-  const shown = [...(isSystem ? systemState : []), ...options.show]
+  const shown = [...(isSystem && !image ? systemState : []), ...options.show]
   // A path in `show` may contain the data directory or a backup.
   const covered = all.filter(
     (path) =>
@@ -284,6 +285,7 @@ function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>):
   )
   const missing = mountPoints.flatMap((path) => baseToRebuild(path, empty) ?? [])
   const rebuilt = [...new Set([...closed, ...missing])].sort((a, b) => a.length - b.length)
+  const omitted = image ? [...foreign, '/boot', '/sys'] : []
   const roots = ['/', ...empty, ...rebuilt, ...covered]
   return [
     ...ignoringArguments(shielded),
@@ -294,20 +296,19 @@ function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>):
     '--cap-drop',
     'ALL',
     ...(options.network ? [] : ['--unshare-net']),
-    ...entriesOf('/', ['dev', 'proc', 'tmp']),
-    '--dev',
-    '/dev',
-    '--proc',
-    '/proc',
+    ...entriesOf('/', ['dev', 'proc', 'tmp', ...omitted.map((path) => path.slice(1))]),
+    ...(image
+      ? ['/dev', '/proc'].flatMap((path) => ['--symlink', `${sandboxImageRoot}${path}`, path])
+      : ['--dev', '/dev', '--proc', '/proc']),
     // These must precede the hidden paths, which they would otherwise expose.
     ...rebuilt.flatMap((path) => ['--tmpfs', path, ...entriesOf(path)]),
-    ...hidden.flatMap((path) => ['--tmpfs', path]),
+    ...hidden.flatMap((path) => [omitted.includes(path) ? '--dir' : '--tmpfs', path]),
     ...(foreign.includes('/var') ? ['--dir', '/var/tmp', '--symlink', '/run', '/var/run'] : []),
     ...readable(isRoot ? shownToRoot : []),
     ...shown
       .filter((path) => !inTmp(path) && existsSync(path))
       .flatMap((path) => [...parentArguments(path, roots), ...readable([path])]),
-    ...(directory === undefined
+    ...(directory === undefined || image
       ? ['--tmpfs', '/tmp']
       : ['--bind', join(directory, temporaryName), '/tmp']),
     // These must follow the task's own /tmp, which would otherwise cover them.
