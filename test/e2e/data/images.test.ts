@@ -1,0 +1,111 @@
+// Tests images through the commands and real daemons: a registry, a directory, a SIF, a data set
+// and a batch script [IMAGE-1] [IMAGE-2] [IMAGE-3] [IMAGE-5].
+// whole check only
+
+import { writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { assert, eventually, suite } from '../../harness.ts'
+import { busyboxRoot, startRegistry, type Registry } from '../../real/data/registry.ts'
+import { runProgram } from '../../real/data/service.ts'
+import { gridnodeAs } from '../command.ts'
+import { ended, openFederation } from '../federation.ts'
+import type { Site } from '../site.ts'
+
+const t = suite('images')
+let home: Site
+let folder: string
+let registry: Registry
+
+t.before(async (ctx) => {
+  folder = ctx.tmp()
+  registry = await startRegistry(ctx)
+  const set = {
+    'data.from': `["${registry.origin}"]`,
+    'scheduler.sandbox': '"bubblewrap"',
+    'dataset.images.path': JSON.stringify(dirname(busyboxRoot(ctx, { version: 'data set\n' }))),
+    'dataset.images.version': '"1"',
+  }
+  home = (await openFederation(ctx, { sites: [{ name: 'home' }, { name: 'host', set }] })).site(
+    'home',
+  )
+})
+
+async function gridnode(...words: readonly string[]): Promise<string> {
+  const { code, out, err } = await gridnodeAs(home, words, { user: 'ann', folder })
+  assert.equal(code, 0, err)
+  return out
+}
+
+async function submit(script: string, options: readonly string[]): Promise<string> {
+  writeFileSync(join(folder, 'job.sh'), script)
+  const resources = '--sites host --memory 64MiB --walltime 2m --budget 200cr'.split(' ')
+  const out = await gridnode('submit', '--json', ...resources, ...options, 'job.sh')
+  return (JSON.parse(out) as { job: string }).job
+}
+
+async function outputOf(job: string): Promise<string> {
+  const detail = await ended(home, job)
+  assert.equal(detail.state, 'done', JSON.stringify(detail))
+  return gridnode('logs', job)
+}
+
+const printVersion = '#!/bin/sh\ncat /version\n'
+
+t('a registry image is fetched once, and a tag that moves changes no job', async (ctx) => {
+  const variables = { PATH: '/bin', OWN: 'image', BOTH: 'image' }
+  const url = registry.push(busyboxRoot(ctx, { version: '1\n' }), 'lab/tiny:1', variables)
+  const script = `${printVersion}echo $PWD $HOME $PATH $OWN $BOTH; cat version\n`
+  const options = ['--image', url, '--env', 'BOTH=job', '--in', 'data:images/root/version']
+  const expected = '1\n/gridnode/task /tmp /bin image job\ndata set\n'
+  assert.equal(await outputOf(await submit(script, options)), expected)
+
+  const held = await submit(script, [...options, '--hold'])
+  registry.push(busyboxRoot(ctx, { version: '2\n' }), 'lab/tiny:1')
+  const downloads = (): number => registry.log().split(/"GET \S+\/blobs\//).length
+  const before = downloads()
+  assert.ok(before > 1)
+  await gridnode('release', held)
+  assert.equal([await outputOf(held), downloads()], [expected, before])
+  assert.equal(await outputOf(await submit(printVersion, ['--image', url])), '2\n')
+})
+
+t('a directory, a SIF and a data set are images', async (ctx) => {
+  const root = busyboxRoot(ctx, { version: 'local\n' })
+  const [definition, sif] = [`${root}.def`, `${root}.sif`]
+  writeFileSync(definition, `Bootstrap: localimage\nFrom: ${root}\n%environment\nexport OWN=sif\n`)
+  runProgram(ctx, 'apptainer', ['-s', 'build', '--disable-cache', sif, definition])
+  const jobs = []
+  for (const image of [root, sif, 'data:images/root']) {
+    jobs.push(await submit(`${printVersion}echo "$OWN"\n`, ['--image', image]))
+  }
+  assert.equal(await Promise.all(jobs.map(outputOf)), ['local\n\n', 'local\nsif\n', 'data set\n\n'])
+})
+
+t('a batch script gets its variables with only BusyBox', async (ctx) => {
+  const root = busyboxRoot(ctx, { version: 'step\n' })
+  const script =
+    `#!/bin/sh\n#SBATCH --array=3\n#SBATCH --container-image=${root}\n` +
+    'echo $SLURM_ARRAY_TASK_ID $SLURM_NNODES $SLURM_SUBMIT_DIR; srun cat /version\n'
+  assert.match(await outputOf(await submit(script, [])), '3 1 /gridnode/task\nstep\n')
+})
+
+t('exec and shell enter the image', async () => {
+  const script = '#!/bin/sh\nuntil [ -e stop ]; do sleep 0.1; done\n'
+  const job = await submit(script, ['--image', 'data:images/root'])
+  const options = { user: 'ann', folder }
+  const words = ['exec', job, '--', 'cat', '/version']
+  await eventually(async () => (await gridnodeAs(home, words, options)).out === 'data set\n')
+  const input = 'cat /version; touch stop; exit\n'
+  const { out } = await gridnodeAs(home, ['shell', job], { ...options, input })
+  assert.match(out, 'data set')
+  assert.ok(!out.includes('/dev/pts'), out)
+  await outputOf(job)
+})
+
+t('a missing interpreter fails the job without a charge', async () => {
+  const job = await submit('#!/bin/bash\ntrue\n', ['--image', 'data:images/root'])
+  assert.equal((await ended(home, job)).state, 'failed')
+  const { out } = await gridnodeAs(home, ['status', job], { user: 'ann', folder })
+  assert.match(out, 'the image has no /bin/bash')
+  assert.match(out, '0.00 cr spent')
+})
