@@ -1,0 +1,188 @@
+// Inputs by URL, per-task inputs, data sets and read-only local files, through the command line,
+// real daemons and nginx. b.example runs tasks in the sandbox, c.example without one.
+// whole check only
+// takes 30 s
+
+import { randomBytes } from 'node:crypto'
+import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import type { JobDetail } from '../../../node/http/api/jobs.ts'
+import { assert, eventually, suite, type Context } from '../../harness.ts'
+import { startFileServer, type FileServer } from '../../real/data/file-server.ts'
+import { gridnodeAs } from '../command.ts'
+import { booksHold, ended, openFederation, type Federation } from '../federation.ts'
+import { logOf, resultsOf, sha256 } from '../jobs.ts'
+import type { Site } from '../site.ts'
+
+const t = suite('inputs from URLs and data sets')
+const MiB = 2 ** 20
+let federation: Federation
+let server: FileServer
+let [folder, dataset] = ['', '']
+let home: Site, sandboxed: Site, open: Site
+
+t.before(async (ctx) => {
+  server = await startFileServer(ctx)
+  ;[folder, dataset] = [ctx.tmp(), ctx.tmp()]
+  const from = { 'data.from': `["${server.origin}"]` }
+  const genomes = { 'dataset.genomes.path': `"${dataset}"` }
+  federation = await openFederation(ctx, {
+    sites: [
+      { name: 'a.example', cores: 1 },
+      {
+        name: 'b.example',
+        cores: 4,
+        set: { ...from, ...genomes, 'scheduler.sandbox': '"bubblewrap"' },
+      },
+      { name: 'c.example', cores: 4, set: from },
+    ],
+  })
+  ;[home, sandboxed, open] = federation.sites as [Site, Site, Site]
+})
+
+/** Creates a file of random bytes and returns its SHA-256. */
+function plant(directory: string, path: string, sizeBytes: number): string {
+  const bytes = randomBytes(sizeBytes)
+  mkdirSync(dirname(join(directory, path)), { recursive: true })
+  writeFileSync(join(directory, path), bytes)
+  return sha256(bytes)
+}
+
+async function command(...words: string[]): Promise<string> {
+  const { code, out, err } = await gridnodeAs(home, words, { user: 'ada', folder })
+  assert.equal(code, 0, err)
+  return out.trim()
+}
+
+/** @param options separated by spaces; `@` stands for the origin of the file server */
+function submit(options: string, script: string): Promise<string> {
+  const words = `-m 64MiB -t 2m --budget 5000 ${options}`.replaceAll('@', server.origin).split(' ')
+  return command('submit', ...words, '--', 'sh', '-c', script)
+}
+
+async function succeeded(job: string): Promise<JobDetail> {
+  const detail = await ended(home, job)
+  assert.equal(detail.state, 'done', JSON.stringify([detail.taskRows, detail.failures]))
+  return detail
+}
+
+/** Counts all writes of a daemon, to files and to sockets. */
+function bytesWritten(site: Site): number {
+  return Number(/^wchar: (\d+)$/m.exec(readFileSync(`/proc/${site.pid()}/io`, 'utf8'))?.[1])
+}
+
+/** Returns the bytes that the server has sent of a directory, except for the pins of `submit`. */
+function bytesServed(directory: string): number {
+  return server
+    .requests()
+    .filter(({ path, bytesSent }) => path.startsWith(`/${directory}/`) && bytesSent > 1)
+    .reduce((sum, { bytesSent }) => sum + bytesSent, 0)
+}
+
+async function cleanedUp(site: Site): Promise<void> {
+  const jobs = join(site.directory, 'jobs')
+  const left = (): string[] => [...readdirSync(jobs), ...readdirSync(join(jobs, 'cache', 'owners'))]
+  await eventually(() => left().join() === 'cache', { what: 'only the unused cache remains' })
+}
+
+function note(ctx: Context, what: string, bytes: number): number {
+  ctx.note(`${what}: ${(bytes / MiB).toFixed(2)} MiB`)
+  return bytes
+}
+
+t('writes each source once, bypasses the home, and sends nothing for the same job', async (ctx) => {
+  const common = plant(server.root, 'big/ref', 64 * MiB)
+  const parts = [0, 1, 2, 3].map((task) => plant(server.root, `big/part-${task}`, 16 * MiB))
+  const options = '--sites b.example -a 0-3 --in @/big/ref --in @/big/part-{task}'
+  const [homeBefore, hostBefore] = [bytesWritten(home), bytesWritten(sandboxed)]
+  const job = await submit(options, 'sha256sum *')
+  const { unreturned } = await succeeded(job)
+  assert.ok(note(ctx, 'host', bytesWritten(sandboxed) - hostBefore) <= 140 * MiB)
+  assert.ok(note(ctx, 'home', bytesWritten(home) - homeBefore) < MiB)
+  for (const [task, part] of parts.entries()) {
+    assert.equal(await logOf(home, job, { task }), `${part}  part-${task}\n${common}  ref\n`)
+  }
+  assert.equal(unreturned, undefined, 'a link to a source is not an unreturned file')
+  await cleanedUp(sandboxed)
+  await succeeded(await submit(options, 'test -s ref'))
+  assert.equal(bytesServed('big'), 128 * MiB)
+})
+
+t('shares a read-only local input, and copies the others', async (ctx) => {
+  const common = plant(folder, 'shared/ref', 128 * MiB)
+  plant(folder, 'own', 2 * MiB)
+  const options = '--sites b.example -a 0-3 --in shared,readonly --in own --out **'
+  const before = bytesWritten(sandboxed)
+  const job = await submit(options, 'sha256sum shared/ref && echo changed >own')
+  const { unreturned } = await succeeded(job)
+  assert.ok(note(ctx, 'host', bytesWritten(sandboxed) - before) <= 145 * MiB)
+  assert.equal(await logOf(home, job, { task: 3 }), `${common}  shared/ref\n`)
+  const names = (await resultsOf(home, job)).map(({ path }) => path.split('/').at(-1))
+  assert.equal([new Set(names), unreturned], [new Set(['own', 'stdout', 'stderr']), undefined])
+})
+
+t('sends each file of --each to one site, where only its task gets it', async (ctx) => {
+  const names = Array.from({ length: 8 }, (_, task) => `reads/${task} 's.fq`)
+  const hashes = names.map((name) => plant(folder, name, 4 * MiB))
+  const before = bytesWritten(home)
+  const script = 'find . -name "*.fq" -o -name "*.json" | wc -l; sha256sum "$GRIDNODE_INPUT"'
+  const job = await submit('--place remote --policy soonest --hold --each reads/*.fq', script)
+  const uploaded = bytesWritten(home)
+  await command('release', job)
+  const { taskRows } = await succeeded(job)
+  assert.equal(new Set(taskRows.map(({ site }) => site)).size, 2)
+  assert.ok(uploaded - before >= 32 * MiB)
+  assert.ok(note(ctx, 'home', bytesWritten(home) - uploaded) < 34 * MiB)
+  for (const [task, hash] of hashes.entries()) {
+    assert.match(await logOf(home, job, { task }), new RegExp(`^1\n${hash}  .*${task} 's.fq\n$`))
+  }
+})
+
+t('lets no task change the cache', async () => {
+  const hash = plant(server.root, 'fixed/ref', 1_000)
+  const change = 'chmod u+w ref; echo x >>ref; rm -f "$(readlink ref)"; ls ../../cache/files; true'
+  const job = await submit('--sites b.example --in @/fixed/ref', `${change}; sha256sum ref`)
+  await succeeded(job)
+  assert.equal(await logOf(home, job), `${hash}  ref\n`)
+  // Without a sandbox or a job account, a task has the daemon's rights. The cache notices a change.
+  await succeeded(await submit('--sites c.example --in @/fixed/ref', change))
+  const next = await submit('--sites c.example --in @/fixed/ref', 'sha256sum ref')
+  await succeeded(next)
+  assert.equal(await logOf(home, next), `${hash}  ref\n`)
+})
+
+t('fails only the tasks of a changed or missing source, at no cost', async () => {
+  for (const task of [0, 1, 2, 3]) plant(server.root, `moving/part-${task}`, 1_000)
+  const options = '--place remote --hold --in @/moving/part-{task}'
+  const [some, all] = [await submit(`-a 0-3 ${options}`, 'true'), await submit(`-a 1 ${options}`, 'true')]
+  plant(server.root, 'moving/part-1', 1_001)
+  rmSync(join(server.root, 'moving/part-2'))
+  await command('release', some, all)
+  const rows = (await ended(home, some)).taskRows.toSorted((a, b) => a.task - b.task)
+  assert.equal(
+    rows.map(({ reason, state }) => reason ?? state),
+    ['done', 'source_failed', 'source_failed', 'done'],
+  )
+  assert.match(rows[1]!.detail!, /part-1 has changed since the job was submitted; submit it again/)
+  assert.match(rows[2]!.detail!, /part-2: .*404 Not Found/)
+  const { state, spent } = await ended(home, all)
+  assert.equal([state, spent], ['failed', '0'])
+})
+
+t('links a data set read-only, and no path outside it', async () => {
+  const hash = plant(dataset, 'hg38/index', 1_000)
+  symlinkSync(folder, join(dataset, 'outside'))
+  const script = '! touch ref/new 2>/dev/null && sha256sum ref/index'
+  const job = await submit('--in data:genomes/hg38=ref --out **', script)
+  assert.equal((await succeeded(job)).unreturned, undefined)
+  assert.equal(await logOf(home, job), `${hash}  ref/index\n`)
+  assert.equal((await resultsOf(home, job)).length, 2, 'only the streams are returned')
+  const [row] = (await ended(home, await submit('--in data:genomes/outside', 'true'))).taskRows
+  assert.match(row!.detail!, /the data set genomes of b.example does not contain outside/)
+})
+
+t('leaves only the cache behind, and the ledgers agree', async () => {
+  await cleanedUp(sandboxed)
+  await cleanedUp(open)
+  await booksHold(federation)
+})
