@@ -7,7 +7,7 @@ import { randomBytes } from 'node:crypto'
 import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import type { JobDetail } from '../../../node/http/api/jobs.ts'
-import { assert, eventually, suite, type Context } from '../../harness.ts'
+import { assert, eventually, suite } from '../../harness.ts'
 import { startFileServer, type FileServer } from '../../real/data/file-server.ts'
 import { gridnodeAs } from '../command.ts'
 import { booksHold, ended, openFederation, type Federation } from '../federation.ts'
@@ -85,20 +85,21 @@ async function cleanedUp(site: Site): Promise<void> {
   await eventually(() => left().join() === 'cache', { what: 'only the unused cache remains' })
 }
 
-function note(ctx: Context, what: string, bytes: number): number {
-  ctx.note(`${what}: ${(bytes / MiB).toFixed(2)} MiB`)
-  return bytes
+function assertAtMost(what: string, bytes: number, mebibytesMax: number): void {
+  const text = `${what} wrote ${(bytes / MiB).toFixed(2)} MiB`
+  console.log(text)
+  assert.ok(bytes <= mebibytesMax * MiB, text)
 }
 
-t('writes each source once, bypasses the home, and sends nothing for the same job', async (ctx) => {
+t('writes each source once, bypasses the home, and sends nothing for the same job', async () => {
   const common = plant(server.root, 'big/ref', 64 * MiB)
   const parts = [0, 1, 2, 3].map((task) => plant(server.root, `big/part-${task}`, 16 * MiB))
   const options = '--sites b.example -a 0-3 --in @/big/ref --in @/big/part-{task}'
   const [homeBefore, hostBefore] = [bytesWritten(home), bytesWritten(sandboxed)]
   const job = await submit(options, 'sha256sum *')
   const { unreturned } = await succeeded(job)
-  assert.ok(note(ctx, 'host', bytesWritten(sandboxed) - hostBefore) <= 140 * MiB)
-  assert.ok(note(ctx, 'home', bytesWritten(home) - homeBefore) < MiB)
+  assertAtMost('the host', bytesWritten(sandboxed) - hostBefore, 140)
+  assertAtMost('the home', bytesWritten(home) - homeBefore, 1)
   for (const [task, part] of parts.entries()) {
     assert.equal(await logOf(home, job, { task }), `${part}  part-${task}\n${common}  ref\n`)
   }
@@ -108,20 +109,20 @@ t('writes each source once, bypasses the home, and sends nothing for the same jo
   assert.equal(bytesServed('big'), 128 * MiB)
 })
 
-t('shares a read-only local input, and copies the others', async (ctx) => {
+t('shares a read-only local input, and copies the others', async () => {
   const common = plant(folder, 'shared/ref', 128 * MiB)
   plant(folder, 'own', 2 * MiB)
   const options = '--sites b.example -a 0-3 --in shared,readonly --in own --out **'
   const before = bytesWritten(sandboxed)
   const job = await submit(options, 'sha256sum shared/ref && echo changed >own')
   const { unreturned } = await succeeded(job)
-  assert.ok(note(ctx, 'host', bytesWritten(sandboxed) - before) <= 145 * MiB)
+  assertAtMost('the host', bytesWritten(sandboxed) - before, 145)
   assert.equal(await logOf(home, job, { task: 3 }), `${common}  shared/ref\n`)
   const names = (await resultsOf(home, job)).map(({ path }) => path.split('/').at(-1))
   assert.equal([new Set(names), unreturned], [new Set(['own', 'stdout', 'stderr']), undefined])
 })
 
-t('sends each file of --each to one site, where only its task gets it', async (ctx) => {
+t('sends each file of --each to one site, where only its task gets it', async () => {
   const names = Array.from({ length: 8 }, (_, task) => `reads/${task} 's.fq`)
   const hashes = names.map((name) => plant(folder, name, 4 * MiB))
   const before = bytesWritten(home)
@@ -132,7 +133,7 @@ t('sends each file of --each to one site, where only its task gets it', async (c
   const { taskRows } = await succeeded(job)
   assert.equal(new Set(taskRows.map(({ site }) => site)).size, 2)
   assert.ok(uploaded - before >= 32 * MiB)
-  assert.ok(note(ctx, 'home', bytesWritten(home) - uploaded) < 34 * MiB)
+  assertAtMost('the home', bytesWritten(home) - uploaded, 34)
   for (const [task, hash] of hashes.entries()) {
     assert.match(await logOf(home, job, { task }), new RegExp(`^1\n${hash}  .*${task} 's.fq\n$`))
   }
