@@ -1,0 +1,36 @@
+// Assembling a file of a tree outside the chunk store.
+
+import { randomBytes } from 'node:crypto'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { assembleFile } from '../../../node/staging/assemble-file.ts'
+import { limits } from '../../../protocol/base/limits.ts'
+import { assert, suite } from '../../harness.ts'
+import { openSite, wireTo, type Wire } from './sites.ts'
+
+const t = suite('assembling a file')
+
+t('resumes an interrupted transfer, fetches no chunk twice and bypasses the store', async (ctx) => {
+  const [from, here] = [await openSite(ctx), await openSite(ctx)]
+  const [first, second] = [randomBytes(limits.chunkBytes), randomBytes(limits.chunkBytes)]
+  const content = Buffer.concat([first, first, second, randomBytes(10)])
+  const [original, path] = [join(from.directory, 'original'), join(here.directory, 'copy')]
+  writeFileSync(original, content)
+  const file = await from.store.addFile(original, 'file')
+  const assemble = (source: Wire): Promise<void> =>
+    assembleFile({
+      file,
+      path,
+      store: here.store,
+      peer: { source, scope: 'in/test' },
+      signal: ctx.signal,
+      onBytes: () => undefined,
+    })
+  const cut = wireTo(from.store, { cutAfterBytes: 1.5 * limits.chunkBytes })
+  assert.match(await assemble(cut).then(String, String), /interrupted/)
+  const wire = wireTo(from.store)
+  await assemble(wire)
+  assert.equal(wire.asked, file.chunks.slice(2))
+  assert.ok(readFileSync(path).equals(content))
+  assert.equal(here.store.usage().bytes, 0)
+})
