@@ -11,7 +11,8 @@ const t = suite('job accounts')
 let campus: Campus
 t.before(async (ctx) => {
   const slurm = { slurm: { configuration: ['PrivateData=jobs'] } }
-  campus = await openCampus(ctx, { sites: { slurm, sge: { accounts: 'root' }, embedded: {} } })
+  const sites = { slurm, sge: { accounts: 'root' as const }, embedded: {} }
+  campus = await openCampus(ctx, { sites, set: { 'dataset.system.path': '"/usr/share"' } })
 })
 
 const submit = (host: SiteId): string => `gridnode submit --sites ${host}.example -t 5m`
@@ -84,6 +85,25 @@ for (const [host, home] of [
       findings.filter(({ check }) => /isolation|job_accounts/.test(check)),
       [],
     )
+  })
+
+  t(`a guest at ${host} reads its shared inputs, but cannot change them or the cache`, async () => {
+    const [ada, cwd] = [campus.site(home).user('ada'), `data-${host}`]
+    ada.write(`${cwd}/table`, 'x'.repeat(2 ** 20))
+    for (const name of ['a', 'b']) ada.write(`${cwd}/reads/${name}`, `${name}\n`)
+    ada.write(
+      `${cwd}/job.sh`,
+      `#!/bin/sh
+#SBATCH -t 5
+      exec 2>/dev/null
+      shared=$(readlink table)
+      chmod u+w table || echo x >>table || rm -f "$shared" || ls "\${shared%/*.data/*}/cache/files"
+      wc -c <table; cat reads/* "$GRIDNODE_INPUT"; ls -d db/misc`,
+    )
+    const inputs = "--in table,readonly --in data:system=db --each 'reads/*'"
+    await ada.run(`${submit(host)} ${inputs} --fetch got job.sh`, { cwd })
+    const got = await ada.run('cat $(find got -type f | sort); find got -type l', { cwd })
+    assert.equal(got, '1048576\na\na\ndb/misc\n1048576\nb\nb\ndb/misc\n')
   })
 }
 

@@ -80,14 +80,14 @@ function bytesServed(directory: string): number {
 }
 
 async function cleanedUp(site: Site): Promise<void> {
-  const jobs = join(site.directory, 'jobs')
+  const jobs = join(site.directory, 'spool')
   const left = (): string[] => [...readdirSync(jobs), ...readdirSync(join(jobs, 'cache', 'owners'))]
   await eventually(() => left().join() === 'cache', { what: 'only the unused cache remains' })
 }
 
 function assertAtMost(what: string, bytes: number, mebibytesMax: number): void {
   const text = `${what} wrote ${(bytes / MiB).toFixed(2)} MiB`
-  console.log(text)
+  process.stderr.write(`${text}\n`)
   assert.ok(bytes <= mebibytesMax * MiB, text)
 }
 
@@ -180,6 +180,25 @@ t('links a data set read-only, and no path outside it', async () => {
   assert.equal((await resultsOf(home, job)).length, 2, 'only the streams are returned')
   const [row] = (await ended(home, await submit('--in data:genomes/outside', 'true'))).taskRows
   assert.match(row!.detail!, /the data set genomes of b.example does not contain outside/)
+})
+
+t('links the inputs of a requeued task and of a dependent job', async () => {
+  const hashes = [plant(server.root, 'again/ref', 1_000), plant(folder, 'table', MiB)]
+  const script = `#!/bin/sh
+#SBATCH -t 2 --mem=64 --requeue
+[ -e state ] || { echo saved >state; scontrol requeue "$SLURM_JOB_ID"; sleep 100; }
+cat state; sha256sum ref table
+`
+  writeFileSync(join(folder, 'job.sh'), script)
+  const options = `--sites b.example --in ${server.origin}/again/ref --in table,readonly`.split(' ')
+  const first = await command('submit', ...options, 'job.sh')
+  const second = await command('submit', ...options, '--after', `afterok:${first}`, 'job.sh')
+  const restarts = []
+  for (const job of [first, second]) {
+    restarts.push((await succeeded(job)).taskRows[0]!.restarts)
+    assert.equal(await logOf(home, job), `saved\n${hashes[0]}  ref\n${hashes[1]}  table\n`)
+  }
+  assert.equal(restarts, [1, undefined])
 })
 
 t('leaves only the cache behind, and the ledgers agree', async () => {
