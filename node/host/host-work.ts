@@ -206,7 +206,7 @@ export async function submitTranche(
         },
         ...(contract.queue !== undefined && { queue: contract.queue }),
         ...(document.seen_at !== undefined && { seenAt: document.seen_at }),
-        ...(await dataDirectoryOf(parts, work)?.readMounts()),
+        ...(await dataDirectoryOf(parts, work)?.readMounts({ isRequired: !!document.data })),
         owner: { user: document.user, home: tranche.home },
         ...(tranche.home !== parts.site && { guest: true }),
         ...(account && { account }),

@@ -1,8 +1,11 @@
 // [DATA-3] Verifies a data list against the `data` key of its job. The host based its bid on that
 // key, and the list comes from another site. Pure.
 
-import type { DataEntry, DataList, Source } from '../../../protocol/rules/jobs/data/data-list.ts'
-import { imageSources } from '../../../protocol/rules/jobs/data/data-list.ts'
+import {
+  imageSources,
+  type DataList,
+  type Source,
+} from '../../../protocol/rules/jobs/data/data-list.ts'
 import type { JobData } from '../../../protocol/rules/jobs/data/job-data.ts'
 import { quoted } from '../../staging/staging-error.ts'
 
@@ -20,20 +23,13 @@ export function checkDataList(dataList: DataList, data: JobData, arch: string): 
   const foreign = all.find(({ url }) => !data.origins.includes(URL.parse(url)?.origin ?? ''))
   if (foreign) return `the origin of ${quoted(foreign.url)} is not declared`
   if (totalBytes(all) > data.source_bytes) return `the sources exceed ${data.source_bytes} bytes`
-  const byTask = groupByTask(sources)
+  const byTask = Map.groupBy(sources, ({ task }) => task)
   for (const [task, own] of byTask) {
     const bytesMax = task === undefined ? data.common_bytes : data.task_bytes_max
     const which = task === undefined ? 'the common sources' : `the sources of task ${task}`
     if (totalBytes(own) > bytesMax) return `${which} exceed ${bytesMax} bytes`
   }
   return undefined
-}
-
-/** Groups entries by their task. The common ones have the key undefined. */
-export function groupByTask<Entry extends DataEntry>(
-  entries: readonly Entry[],
-): Map<number | undefined, Entry[]> {
-  return Map.groupBy(entries, ({ task }) => task)
 }
 
 /** Counts a source that appears under several paths once, as the cache stores it. */

@@ -99,9 +99,9 @@ export class DataDirectory {
     await writeFile(join(this.#outer, mountsName), JSON.stringify(mounts), options)
   }
 
-  async readMounts(): Promise<Mounts> {
-    const text = await readFile(join(this.#outer, mountsName), 'utf8').catch(ifMissing('{}'))
-    return JSON.parse(text) as Mounts
+  async readMounts({ isRequired }: { readonly isRequired: boolean }): Promise<Mounts> {
+    const read = readFile(join(this.#outer, mountsName), 'utf8')
+    return JSON.parse(await (isRequired ? read : read.catch(ifMissing('{}')))) as Mounts
   }
 
   #ensureDirectory(path: string): Promise<void> {

@@ -52,7 +52,7 @@ export interface LaterTree {
 }
 
 /** Smaller read-only files are copied, which is cheaper than a cache entry. */
-export const sharedBytesMin = 1024 * 1024
+const sharedBytesMin = 1024 * 1024
 
 type Task = number | undefined
 const common: readonly Task[] = [undefined]
@@ -94,7 +94,7 @@ export function selectInputs(
 }
 
 /** Returns a function that lists the tasks which get a path of the tree. */
-export function localOwners({ entries }: DataList): (path: string) => readonly Task[] {
+function localOwners({ entries }: DataList): (path: string) => readonly Task[] {
   const byPath = Map.groupBy(
     entries.filter((entry) => entry.kind === 'local'),
     ({ path }) => path,
@@ -151,6 +151,8 @@ function conflictOf(groups: Selection): string | undefined {
       if ([commonCopied, commonLinked, own].some((taken) => taken.overlaps(path))) return path
       own.add(path)
     }
+    const hidden = copied.directories.find((path) => commonLinked.covers(path) || own.covers(path))
+    if (hidden !== undefined) return hidden
   }
   return undefined
 }
@@ -208,7 +210,7 @@ function ancestorsOf(path: string): string[] {
 }
 
 /** A set of paths that detects whether a path equals, contains or is below one of them. */
-export class PathSet {
+class PathSet {
   readonly #paths = new Set<string>()
   readonly #ancestors = new Set<string>()
 
@@ -222,6 +224,11 @@ export class PathSet {
   }
 
   overlaps(path: string): boolean {
-    return this.#ancestors.has(path) || isLinked(path, this.#paths)
+    return this.#ancestors.has(path) || this.covers(path)
+  }
+
+  /** Returns whether the path equals or is below one of the paths. */
+  covers(path: string): boolean {
+    return isLinked(path, this.#paths)
   }
 }

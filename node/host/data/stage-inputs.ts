@@ -5,6 +5,7 @@ import { rangesValues } from '../../../protocol/base/ranges.ts'
 import { dataListPath, type DataList } from '../../../protocol/rules/jobs/data/data-list.ts'
 import { inheritedListPath } from '../../../protocol/rules/jobs/data/uploads.ts'
 import type { Manifest } from '../../../protocol/rules/jobs/manifest.ts'
+import { codeOf } from '../../system/failure.ts'
 import type { DirectoryPlan } from '../job-directories.ts'
 import { checkDataList } from './check-list.ts'
 import type { DataDirectory } from './data-directory.ts'
@@ -54,15 +55,22 @@ export async function stageInputs(staging: Staging): Promise<StagedInputs | unde
   const tasks = [...rangesValues(tranche.tasks)]
   const unnamed = dataList.each && tasks.find((task) => task >= dataList.each!.length)
   if (unnamed !== undefined) throw invalidList(`task ${unnamed} has no input`)
-  const selection = selectInputs({ dataList, tasks, submitted, later })
-  if (!selection.ok) throw invalidList(selection.refusal.detail)
-
-  const groups = [...selection.value.values()]
-  const linked = groups.flatMap((group) => group.linked)
+  const link = async (list: DataList): Promise<readonly [Selection, DataDirectory]> => {
+    const selected = selectInputs({ dataList: list, tasks, submitted, later })
+    if (!selected.ok) throw invalidList(selected.refusal.detail)
+    const linked = [...selected.value.values()].flatMap((group) => group.linked)
+    return [selected.value, await linkInputs(staging, { linked, image: list.image, submitted })]
+  }
   // Sources come first, so that nothing is transferred from the home for a tranche that fails.
-  const directory = await linkInputs(staging, { linked, image: dataList.image, submitted })
-  await given.fetch(() => groups.flatMap(({ copied }) => copied.files), { signal, onProgress })
-  return taskTrees(selection.value, directory, dataList.each)
+  const [selection, directory] = await link(dataList).catch(async (error: unknown) => {
+    if (codeOf(error) !== 'cache_full' || !dataList.read_only?.length) throw error
+    // A bid does not count read-only local files against the cache, so they are copied instead.
+    await staging.data.release(tranche.id)
+    return link({ ...dataList, read_only: [] })
+  })
+  const copied = [...selection.values()].flatMap((group) => group.copied.files)
+  await given.fetch(() => copied, { signal, onProgress })
+  return taskTrees(selection, directory, dataList.each)
 }
 
 /** Returns the tree that the owner submitted, and its verified list. */

@@ -16,6 +16,8 @@ import type { Site } from '../site.ts'
 
 const t = suite('inputs from URLs and data sets')
 const MiB = 2 ** 20
+/** Defines `sum FILE...`, which prints what `plant` returns. Hashing entire files takes long. */
+const sum = 'sum() { for f; do echo "$(tail -c 1000 "$f" | sha256sum | cut -c-64)  $f"; done; }'
 let federation: Federation
 let server: FileServer
 let [folder, dataset] = ['', '']
@@ -34,30 +36,31 @@ t.before(async (ctx) => {
         cores: 4,
         set: { ...from, ...genomes, 'scheduler.sandbox': '"bubblewrap"' },
       },
-      { name: 'c.example', cores: 4, set: from },
+      { name: 'c.example', cores: 4, set: { ...from, 'data.cache_max': '"8MiB"' } },
     ],
   })
   ;[home, sandboxed, open] = federation.sites as [Site, Site, Site]
 })
 
-/** Creates a file of random bytes and returns its SHA-256. */
+/** Creates a file of random bytes and returns the SHA-256 of its last 1,000 bytes. */
 function plant(directory: string, path: string, sizeBytes: number): string {
   const bytes = randomBytes(sizeBytes)
   mkdirSync(dirname(join(directory, path)), { recursive: true })
   writeFileSync(join(directory, path), bytes)
-  return sha256(bytes)
+  return sha256(bytes.subarray(-1_000))
 }
 
+/** Runs a command at the home and returns the job id that it prints. */
 async function command(...words: string[]): Promise<string> {
   const { code, out, err } = await gridnodeAs(home, words, { user: 'ada', folder })
   assert.equal(code, 0, err)
-  return out.trim()
+  return /[0-9a-f]{12}/.exec(out)![0]
 }
 
 /** @param options separated by spaces; `@` stands for the origin of the file server */
 function submit(options: string, script: string): Promise<string> {
   const words = `-m 64MiB -t 2m --budget 5000 ${options}`.replaceAll('@', server.origin).split(' ')
-  return command('submit', ...words, '--', 'sh', '-c', script)
+  return command('submit', ...words, '--', 'sh', '-c', `${sum}; ${script}`)
 }
 
 async function succeeded(job: string): Promise<JobDetail> {
@@ -96,7 +99,7 @@ t('writes each source once, bypasses the home, and sends nothing for the same jo
   const parts = [0, 1, 2, 3].map((task) => plant(server.root, `big/part-${task}`, 16 * MiB))
   const options = '--sites b.example -a 0-3 --in @/big/ref --in @/big/part-{task}'
   const [homeBefore, hostBefore] = [bytesWritten(home), bytesWritten(sandboxed)]
-  const job = await submit(options, 'sha256sum *')
+  const job = await submit(options, 'sum *')
   const { unreturned } = await succeeded(job)
   assertAtMost('the host', bytesWritten(sandboxed) - hostBefore, 140)
   assertAtMost('the home', bytesWritten(home) - homeBefore, 1)
@@ -114,7 +117,7 @@ t('shares a read-only local input, and copies the others', async () => {
   plant(folder, 'own', 2 * MiB)
   const options = '--sites b.example -a 0-3 --in shared,readonly --in own --out **'
   const before = bytesWritten(sandboxed)
-  const job = await submit(options, 'sha256sum shared/ref && echo changed >own')
+  const job = await submit(options, 'sum shared/ref && echo changed >own')
   const { unreturned } = await succeeded(job)
   assertAtMost('the host', bytesWritten(sandboxed) - before, 145)
   assert.equal(await logOf(home, job, { task: 3 }), `${common}  shared/ref\n`)
@@ -122,11 +125,18 @@ t('shares a read-only local input, and copies the others', async () => {
   assert.equal([new Set(names), unreturned], [new Set(['own', 'stdout', 'stderr']), undefined])
 })
 
+t('copies a read-only input that the cache cannot hold', async () => {
+  plant(folder, 'large', 9 * MiB)
+  await succeeded(
+    await submit('--sites c.example --in large,readonly', 'test -s large -a ! -h large'),
+  )
+})
+
 t('sends each file of --each to one site, where only its task gets it', async () => {
   const names = Array.from({ length: 8 }, (_, task) => `reads/${task} 's.fq`)
   const hashes = names.map((name) => plant(folder, name, 4 * MiB))
   const before = bytesWritten(home)
-  const script = 'find . -name "*.fq" -o -name "*.json" | wc -l; sha256sum "$GRIDNODE_INPUT"'
+  const script = 'find . -name "*.fq" -o -name "*.json" | wc -l; sum "$GRIDNODE_INPUT"'
   const job = await submit('--place remote --policy soonest --hold --each reads/*.fq', script)
   const uploaded = bytesWritten(home)
   await command('release', job)
@@ -142,12 +152,12 @@ t('sends each file of --each to one site, where only its task gets it', async ()
 t('lets no task change the cache', async () => {
   const hash = plant(server.root, 'fixed/ref', 1_000)
   const change = 'chmod u+w ref; echo x >>ref; rm -f "$(readlink ref)"; ls ../../cache/files; true'
-  const job = await submit('--sites b.example --in @/fixed/ref', `${change}; sha256sum ref`)
+  const job = await submit('--sites b.example --in @/fixed/ref', `${change}; sum ref`)
   await succeeded(job)
   assert.equal(await logOf(home, job), `${hash}  ref\n`)
   // Without a sandbox or a job account, a task has the daemon's rights. The cache notices a change.
   await succeeded(await submit('--sites c.example --in @/fixed/ref', change))
-  const next = await submit('--sites c.example --in @/fixed/ref', 'sha256sum ref')
+  const next = await submit('--sites c.example --in @/fixed/ref', 'sum ref')
   await succeeded(next)
   assert.equal(await logOf(home, next), `${hash}  ref\n`)
 })
@@ -155,7 +165,10 @@ t('lets no task change the cache', async () => {
 t('fails only the tasks of a changed or missing source, at no cost', async () => {
   for (const task of [0, 1, 2, 3]) plant(server.root, `moving/part-${task}`, 1_000)
   const options = '--place remote --hold --in @/moving/part-{task}'
-  const [some, all] = [await submit(`-a 0-3 ${options}`, 'true'), await submit(`-a 1 ${options}`, 'true')]
+  const [some, all] = [
+    await submit(`-a 0-3 ${options}`, 'true'),
+    await submit(`-a 1 ${options}`, 'true'),
+  ]
   plant(server.root, 'moving/part-1', 1_001)
   rmSync(join(server.root, 'moving/part-2'))
   await command('release', some, all)
@@ -173,7 +186,7 @@ t('fails only the tasks of a changed or missing source, at no cost', async () =>
 t('links a data set read-only, and no path outside it', async () => {
   const hash = plant(dataset, 'hg38/index', 1_000)
   symlinkSync(folder, join(dataset, 'outside'))
-  const script = '! touch ref/new 2>/dev/null && sha256sum ref/index'
+  const script = '! touch ref/new 2>/dev/null && sum ref/index'
   const job = await submit('--in data:genomes/hg38=ref --out **', script)
   assert.equal((await succeeded(job)).unreturned, undefined)
   assert.equal(await logOf(home, job), `${hash}  ref/index\n`)
@@ -187,7 +200,7 @@ t('links the inputs of a requeued task and of a dependent job', async () => {
   const script = `#!/bin/sh
 #SBATCH -t 2 --mem=64 --requeue
 [ -e state ] || { echo saved >state; scontrol requeue "$SLURM_JOB_ID"; sleep 100; }
-cat state; sha256sum ref table
+${sum}; cat state; sum ref table
 `
   writeFileSync(join(folder, 'job.sh'), script)
   const options = `--sites b.example --in ${server.origin}/again/ref --in table,readonly`.split(' ')

@@ -24,7 +24,14 @@ function tree(...paths: string[]): Manifest {
 
 function source(path: string, task?: number): DataEntry {
   const url = `${origin}/${path}`
-  return { kind: 'source', path, ...(task !== undefined && { task }), url, size_bytes: 10, etag: 'e' }
+  return {
+    kind: 'source',
+    path,
+    ...(task !== undefined && { task }),
+    url,
+    size_bytes: 10,
+    etag: 'e',
+  }
 }
 
 function local(path: string, task: number): DataEntry {
