@@ -3,12 +3,12 @@
 // whole check only
 // takes 30 s
 
-import { randomBytes } from 'node:crypto'
 import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import type { JobDetail } from '../../../node/http/api/jobs.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { startFileServer, type FileServer } from '../../real/data/file-server.ts'
+import { randomBytes } from '../../seed.ts'
 import { gridnodeAs } from '../command.ts'
 import { booksHold, ended, openFederation, type Federation } from '../federation.ts'
 import { logOf, resultsOf, sha256 } from '../jobs.ts'

@@ -1,11 +1,11 @@
 // Assembling a file of a tree outside the chunk store.
 
-import { randomBytes } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { assembleFile } from '../../../node/staging/assemble-file.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { assert, suite } from '../../harness.ts'
+import { randomBytes } from '../../seed.ts'
 import { openSite, wireTo, type Wire } from './sites.ts'
 
 const t = suite('assembling a file')
