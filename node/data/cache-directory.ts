@@ -168,6 +168,20 @@ export function touch({ path, usedEpochMs, modifiedEpochMs }: StoredEntry): Prom
   )
 }
 
+/**
+ * Like `touch`, but deletes a file whose size or modification time has changed. A task that runs as
+ * the daemon's user without a sandbox can write to it by accident.
+ */
+export async function touchIfIntact(entry: StoredEntry): Promise<boolean> {
+  const stats = await fs.lstat(entry.path).catch(() => undefined)
+  const isChanged =
+    stats?.isFile() &&
+    (stats.size !== entry.bytes || Math.abs(stats.mtimeMs - entry.modifiedEpochMs) >= 1)
+  if (!isChanged) return touch(entry)
+  await fs.rm(entry.path, { force: true })
+  return false
+}
+
 /** Deletes a file or directory. A crash cannot leave a part of it under its name. */
 export async function discard(directory: string, path: string): Promise<void> {
   const stats = await fs.lstat(path).catch(ignoring('ENOENT'))

@@ -234,9 +234,10 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
     return (state.saved = record(() => appendFile(path, text, { mode: 0o600 })))
   }
 
-  function markUsed(entry: disk.StoredEntry): Promise<boolean> {
+  /** A new entry is not checked, so that an imprecise file system cannot cause endless fills. */
+  function markUsed(entry: disk.StoredEntry, isHit: boolean): Promise<boolean> {
     entry.usedEpochMs = clock.now()
-    return disk.touch(entry)
+    return isHit ? disk.touchIfIntact(entry) : disk.touch(entry)
   }
 
   return {
@@ -253,7 +254,7 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
           if (!entry) {
             isHit = false
             await waitFor(fills.get(name) ?? startFill(request), request)
-          } else if (await markUsed(entry)) {
+          } else if (await markUsed(entry, isHit)) {
             // An aborted tranche may already have been released.
             signal.throwIfAborted()
             if (owner !== undefined) await addOwner(owner, name)
@@ -275,7 +276,7 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
       for (const entry of entries) entry.usedEpochMs = clock.now()
       for (const name of names) index.unpin(name)
       await record(() => rm(disk.ownerPath(directory, owner), { force: true }))
-      await inGroups(entries, disk.touch)
+      await inGroups(entries, disk.touchIfIntact)
       await evict(usedBytes() - bytesMax())
     },
     owners: () => [...owners.keys()],

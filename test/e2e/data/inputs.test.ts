@@ -1,7 +1,7 @@
 // Inputs by URL, per-task inputs, data sets and read-only local files, through the command line,
 // real daemons and nginx. b.example runs tasks in the sandbox, c.example without one.
 // whole check only
-// takes 30 s
+// takes 40 s
 
 import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -90,7 +90,6 @@ async function cleanedUp(site: Site): Promise<void> {
 
 function assertAtMost(what: string, bytes: number, mebibytesMax: number): void {
   const text = `${what} wrote ${(bytes / MiB).toFixed(2)} MiB`
-  process.stderr.write(`${text}\n`)
   assert.ok(bytes <= mebibytesMax * MiB, text)
 }
 
