@@ -9,6 +9,7 @@ import type { Source } from '../../protocol/rules/jobs/data/data-list.ts'
 import { clock } from '../system/clock.ts'
 import type { Counters } from '../system/counters.ts'
 import { entropy } from '../system/entropy.ts'
+import { freeBuffer } from './free-buffer.ts'
 import { DataError, type HttpClient, type HttpResponse, type TicketSource } from './interface.ts'
 import { connectionsMax, openPartialFile, type PartialFile, type Range } from './partial-file.ts'
 import { networkError, statusError } from './status.ts'
@@ -263,7 +264,8 @@ function slice(buffers: readonly Buffer[], start: number, end: number): Buffer[]
 
 /**
  * Groups the chunks of a body without copying them, and reads one batch ahead. Unlike the iterator
- * of a stream, it delivers everything that arrived before an error.
+ * of a stream, it delivers everything that arrived before an error. A batch is valid only until the
+ * next one is requested.
  */
 async function* batchesOf(
   body: Readable,
@@ -299,6 +301,7 @@ async function* batchesOf(
       batch = { buffers: [], bytes: 0 }
       body.resume()
       yield full
+      full.buffers.forEach(freeBuffer)
     }
   } finally {
     watchdog.stop()
