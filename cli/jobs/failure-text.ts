@@ -25,7 +25,10 @@ export function failuresText(context: Context, detail: JobDetail, columns: numbe
   if (more > 0) lines.push(`and ${more} more`)
   const which = detail.tasks.total > 1 ? ['--task', String(groups[0]!.first.task)] : []
   const stream = groups[0]!.tail?.stream ?? 'stderr'
-  lines.push(`full log: ${context.suggest('logs', detail.job, ...which, '--stream', stream)}`)
+  // A task whose inputs could not be fetched has no log.
+  if (groups[0]!.first.reason !== 'source_failed') {
+    lines.push(`full log: ${context.suggest('logs', detail.job, ...which, '--stream', stream)}`)
+  }
   return lines.map((line) => `  ${line}\n`).join('')
 }
 

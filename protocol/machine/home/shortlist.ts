@@ -6,6 +6,7 @@ import type { SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import { formatCredits, zeroMicrocredits, type Microcredits } from '../../base/units.ts'
 import { sourceBytesFor } from '../../rules/jobs/data/data-needs.ts'
+import { originsMax } from '../../rules/jobs/data/job-data.ts'
 import type { JobDocument } from '../../rules/jobs/job.ts'
 import { needsOf } from '../../rules/jobs/needs.ts'
 import { compileRank, compileRequirement, type Attributes } from '../../rules/jobs/requirements.ts'
@@ -50,7 +51,12 @@ export function callFor(
   auction: Pick<Auction, 'id' | 'entries'>,
 ): string {
   const grant = grantFor(turn, document)?.sid
-  const needs = needsOf(document)
+  // Inherited sources may add origins beyond the limit of a call. The shortlist has checked all.
+  const data = document.data && {
+    ...document.data,
+    origins: document.data.origins.slice(0, originsMax),
+  }
+  const needs = needsOf({ ...document, ...(data && { data }) })
   return sealAnnouncement(
     {
       fed: turn.self.federation,

@@ -99,7 +99,7 @@ t('a reload changes prices and data sets, and health names a missing path', asyn
   const path = join(ctx.tmp(), 'proteins')
   const sections = `[dataset.proteins]\npath = "${path}"\n[price.heavy]\nbytes_min = "1MiB"\n`
   appendFileSync(join(host.directory, 'gridnode.toml'), sections)
-  await run(host, 'reload')
+  assert.match(await run(host, 'reload'), 'dataset.proteins')
   await eventually(async () => (await run(host, 'health')).includes(`${path} does not exist`))
   await eventually(async () =>
     /heavy .*inputs from 1 MiB per task/.test(await run(home, 'prices', 'b')),
