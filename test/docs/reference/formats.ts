@@ -2,6 +2,12 @@
 // schemas and the comments in those schemas.
 
 import * as messages from '../../../protocol/machine/model/messages.ts'
+import * as dataList from '../../../protocol/rules/jobs/data/data-list.ts'
+import * as dataNeeds from '../../../protocol/rules/jobs/data/data-needs.ts'
+import * as jobData from '../../../protocol/rules/jobs/data/job-data.ts'
+import * as tickets from '../../../protocol/rules/jobs/data/tickets.ts'
+import * as uploadReport from '../../../protocol/rules/jobs/data/upload-report.ts'
+import * as uploads from '../../../protocol/rules/jobs/data/uploads.ts'
 import * as attributes from '../../../protocol/rules/jobs/file-attributes.ts'
 import * as job from '../../../protocol/rules/jobs/job.ts'
 import * as manifest from '../../../protocol/rules/jobs/manifest.ts'
@@ -15,13 +21,21 @@ import { snapshotShapes } from '../../../protocol/rules/ledger/snapshot.ts'
 import * as announce from '../../../protocol/rules/market/announce.ts'
 import * as bid from '../../../protocol/rules/market/bid.ts'
 import * as contract from '../../../protocol/rules/market/contract.ts'
+import * as staged from '../../../protocol/rules/market/locality/staged.ts'
 import * as offer from '../../../protocol/rules/market/offer.ts'
 import * as prices from '../../../protocol/rules/market/prices.ts'
+import * as siteData from '../../../protocol/rules/market/site-data.ts'
 import { fieldComments } from './field-comments.ts'
 import { code, page, table } from './markdown.ts'
 
 const modules = {
   'protocol/machine/model/messages.ts': messages,
+  'protocol/rules/jobs/data/data-list.ts': dataList,
+  'protocol/rules/jobs/data/data-needs.ts': dataNeeds,
+  'protocol/rules/jobs/data/job-data.ts': jobData,
+  'protocol/rules/jobs/data/tickets.ts': tickets,
+  'protocol/rules/jobs/data/upload-report.ts': uploadReport,
+  'protocol/rules/jobs/data/uploads.ts': uploads,
   'protocol/rules/jobs/file-attributes.ts': attributes,
   'protocol/rules/jobs/job.ts': job,
   'protocol/rules/jobs/manifest.ts': manifest,
@@ -34,8 +48,10 @@ const modules = {
   'protocol/rules/market/announce.ts': announce,
   'protocol/rules/market/bid.ts': bid,
   'protocol/rules/market/contract.ts': contract,
+  'protocol/rules/market/locality/staged.ts': staged,
   'protocol/rules/market/offer.ts': offer,
   'protocol/rules/market/prices.ts': prices,
+  'protocol/rules/market/site-data.ts': siteData,
 }
 
 /** The part of a shape that is printed. */
@@ -69,6 +85,11 @@ const changes = request.changeShape.fields
 commentsOf.set(changes, new Map([
   ...commentsOf.get(changes)!, ...commentsOf.get(constraints.constraintFields)!,
 ]))
+// The fields of a source are spread into the entries of a data list.
+const [sourceEntry] = Object.values((dataList.dataEntryShape as AnyShape).variants!)
+commentsOf.set(sourceEntry!.fields!, new Map(
+  [...fieldComments('protocol/rules/jobs/data/data-list.ts')]
+    .map(([place, text]) => [place.replace('sourceFields.', ''), text])))
 
 interface Place {
   /** The path prefix shown in the row, such as `chunks[].`. */
@@ -88,7 +109,7 @@ function rowsOf(fields: Fields, { shown, comments, inComments }: Place): string[
     const place = own ? name : inComments + name
     const inner = shape.item ?? shape
     const rowsIn = ({ fields: within = {} }: AnyShape, form = ''): string[][] => rowsOf(within, {
-      shown: `${shown}${name}${shape.item ? `[${form}]` : ''}.`, comments: known,
+      shown: `${shown}${name}${shape.item || form ? `[${form}]` : ''}.`, comments: known,
       inComments: `${place}.${form && `${form}.`}`,
     })
     return [
@@ -99,8 +120,8 @@ function rowsOf(fields: Fields, { shown, comments, inComments }: Place): string[
   })
 }
 
-function takes({ takes: words = 'a record', item }: AnyShape): string {
-  const kinds = Object.keys(item?.variants ?? {})
+function takes({ takes: words = 'a record', item, variants }: AnyShape): string {
+  const kinds = Object.keys(item?.variants ?? variants ?? {})
   const text = kinds.length === 0 ? words : `${words} with \`kind\` ${kinds.join(' or ')}`
   return cell(text.replaceAll(`${Number.MAX_SAFE_INTEGER}`, '2^53 - 1'))
 }
@@ -177,6 +198,18 @@ export function formatsPage(): string {
     '## Files', 'The root of a tree:', fieldsOf(manifest.rootShape),
     'The manifest:', fieldsOf(manifest.manifestShape),
     'The file `.gridnode-attributes`:', fieldsOf(attributes.attributesShape),
+    '## Job data',
+    'The data list, `.gridnode-data/list.json` in the input tree, at most 64 MiB. The key `data` ' +
+      'of the [job](#job) summarizes it. `.gridnode-data/inherited.json` has the same format.',
+    fieldsOf(dataList.dataListShape),
+    'The uploaded outputs of a task, `.gridnode-data/uploaded.json` in its result tree:',
+    fieldsOf(uploads.uploadListShape),
+    '## Tickets',
+    'A `request` from a host to a home: the line `gridnode/tickets`, followed by this record. ' +
+      'The request and the response are each limited to 1 MB.',
+    fieldsOf(tickets.ticketRequestShape),
+    'The response is a record of one of the following kinds.',
+    ...forms(tickets.ticketResponseShape),
     '## The book',
     'The records in [the book of a ledger](../LEDGER.md#the-book), grouped by table.',
     table(['field', 'type'], bookRows()),

@@ -50,11 +50,11 @@ const itemShape = union('kind', {
 })
 export type TicketItem = Shaped<typeof itemShape>
 
-const requestShape = record({
+export const ticketRequestShape = record({
   tranche: trancheId(),
   items: list(itemShape, { min: 1, max: ticketsPerRequestMax }),
 })
-export type TicketRequest = Shaped<typeof requestShape>
+export type TicketRequest = Shaped<typeof ticketRequestShape>
 
 const detail = text({ bytesMax: 1_024 })
 const grantShape = union('kind', {
@@ -72,13 +72,13 @@ const grantShape = union('kind', {
 })
 export type TicketGrant = Shaped<typeof grantShape>
 
-const responseShape = union('kind', {
+export const ticketResponseShape = union('kind', {
   /** The grants for the first items, in order. The host requests the remaining items again. */
   grants: record({ grants: list(grantShape, { min: 1, max: ticketsPerRequestMax }) }),
   /** The sender holds no live lease of the tranche, or the home cannot respond at the moment. */
   retry: record({ detail }),
 })
-export type TicketResponse = Shaped<typeof responseShape>
+export type TicketResponse = Shaped<typeof ticketResponseShape>
 
 export function isTicketRequest(message: string): boolean {
   return message.startsWith(prefix)
@@ -90,7 +90,7 @@ export function encodeTicketRequest(request: TicketRequest): string {
 
 export function decodeTicketRequest(message: string): Outcome<TicketRequest, Malformed> {
   const value = decode(message.slice(prefix.length), { bytesMax: ticketMessageBytesMax })
-  return value.ok ? shaped(requestShape, value.value) : value
+  return value.ok ? shaped(ticketRequestShape, value.value) : value
 }
 
 export function encodeTicketResponse(response: TicketResponse): string {
@@ -99,7 +99,7 @@ export function encodeTicketResponse(response: TicketResponse): string {
 
 export function decodeTicketResponse(message: string): Outcome<TicketResponse, Malformed> {
   const value = decode(message, { bytesMax: ticketMessageBytesMax })
-  return value.ok ? shaped(responseShape, value.value) : value
+  return value.ok ? shaped(ticketResponseShape, value.value) : value
 }
 
 /** Returns the first values, as many as fit into one message. */
