@@ -130,9 +130,9 @@ function Uploaded({ job, files }: { job: JobDetail; files: readonly ResultFile[]
   if (!job.uploads) return <span />
   return (
     <>
-      <p class="answer">{plain(uploadedText(job.uploads))}</p>
+      <p class="text">{plain(uploadedText(job.uploads))}</p>
       {uploadWarnings(job).map((text) => (
-        <p class="note">{plain(text)}</p>
+        <p class="text">{plain(text)}</p>
       ))}
       {files.length > 0 && (
         <Table
@@ -147,8 +147,8 @@ function Uploaded({ job, files }: { job: JobDetail; files: readonly ResultFile[]
 }
 
 const uploadColumns: readonly Column<ResultFile>[] = [
-  { title: 'uploaded to', cell: ({ url = '' }) => plain(url) },
-  { title: 'size', wide: true, cell: ({ sizeBytes }) => formatBytes(sizeBytes) },
+  { title: 'uploaded file', wide: true, cell: ({ path }) => plain(path) },
+  { title: 'size', number: true, cell: ({ sizeBytes }) => formatBytes(sizeBytes) },
 ]
 
 const sizeOf = (files: readonly ResultFile[]): string =>
