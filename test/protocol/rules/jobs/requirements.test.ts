@@ -223,6 +223,7 @@ requirements('everything that an offer says by itself can be asked for', () => {
     scheduler: 'embedded',
     attributes: [],
     licences: [{ name: 'x', count: 1 }],
+    data: { datasets: [{ name: 'genomes', version: '1' }] },
   } as unknown as Parameters<typeof offerAttributes>[0])
   for (const [name, value] of Object.entries(given)) {
     const kind =
@@ -232,7 +233,9 @@ requirements('everything that an offer says by itself can be asked for', () => {
           ? 'text'
           : Array.isArray(value)
             ? 'list'
-            : 'integers'
+            : typeof Object.values(value)[0] === 'string'
+              ? 'texts'
+              : 'integers'
     assert.equal([name, requirementAttributes[name]?.kind], [name, kind])
   }
 })
