@@ -15,7 +15,6 @@ import {
   type Network,
   type Route,
 } from './connection.ts'
-import { freeBuffer } from './free-buffer.ts'
 import { listsOrigin, originAccess } from './guard.ts'
 import {
   DataError,
@@ -219,11 +218,6 @@ function exchange(
   return new Promise((resolve, reject) => {
     let response: IncomingMessage | undefined
     outgoing.on('error', reject).once('response', (incoming) => resolve((response = incoming)))
-    outgoing.once('response', ({ socket }) => {
-      // This listener runs after the HTTP parser, which copies what it needs.
-      socket.on('data', freeBuffer)
-      outgoing.once('close', () => socket.off('data', freeBuffer))
-    })
     outgoing.once('close', () => reject(new Error('closed without a response')))
     outgoing.setTimeout(idleTimeoutMs, () => {
       const stream = response ?? outgoing

@@ -7,7 +7,7 @@ import { lookup } from 'node:dns/promises'
 import { once } from 'node:events'
 import { connect, isIP, isIPv6, type Socket, type TcpNetConnectOpts } from 'node:net'
 import { networkInterfaces } from 'node:os'
-import type { SecureContext } from 'node:tls'
+import type { ConnectionOptions, SecureContext } from 'node:tls'
 import { isPublicAddress } from './guard.ts'
 import { DataError } from './interface.ts'
 import { hostOf, openTunnel, portOf } from './proxy.ts'
@@ -18,6 +18,7 @@ export interface Network {
   resolve(name: string): Promise<readonly string[]>
   localAddresses(): readonly string[]
   connect(options: TcpNetConnectOpts): Socket
+  connectTls(options: TcpNetConnectOpts & ConnectionOptions): Socket
 }
 
 export interface Route {
@@ -38,6 +39,17 @@ export const systemNetwork: Network = {
   localAddresses: () =>
     Object.values(networkInterfaces()).flatMap((list = []) => list.map(({ address }) => address)),
   connect: (options) => connect(options),
+  connectTls(options) {
+    // The HTTP parser copies what it needs, so one buffer serves all reads (see free-buffer.ts).
+    const buffer = Buffer.allocUnsafeSlow(64 * 1024)
+    const callback = (count: number): boolean => {
+      socket.emit('data', buffer.subarray(0, count))
+      return true
+    }
+    const all = { ...options, onread: { buffer, callback } }
+    const socket = process.getBuiltinModule('node:tls').connect(all)
+    return socket
+  },
 }
 
 /**
@@ -51,10 +63,10 @@ export async function openConnection(
 ): Promise<Socket> {
   const { url, proxy } = route
   const addresses = await checkedAddresses(route, network)
-  if (!proxy) return secure(await dial(url, addresses, network, signal), url, signal)
+  if (!proxy) return dial(url, addresses, network, signal)
   const dialProxy = async (): Promise<Socket> => {
     try {
-      return await secure(await dial(proxy, undefined, network, signal), proxy, signal)
+      return await dial(proxy, undefined, network, signal)
     } catch (error) {
       throw networkError(error, 'cannot connect to the proxy')
     }
@@ -71,7 +83,8 @@ export async function openConnection(
       failure ??= error
       continue
     }
-    return secure(socket, url, signal)
+    const tunneled = process.getBuiltinModule('node:tls').connect({ socket, ...tlsOptions(url) })
+    return established(tunneled, 'secureConnect', signal)
   }
   throw failure
 }
@@ -112,7 +125,7 @@ async function dial(
 ): Promise<Socket> {
   signal.throwIfAborted()
   const all = addresses?.map((address) => ({ address, family: isIP(address) }))
-  const socket = network.connect({
+  const options: TcpNetConnectOpts = {
     host: hostOf(url),
     port: portOf(url),
     noDelay: true,
@@ -120,17 +133,16 @@ async function dial(
     autoSelectFamily: true,
     autoSelectFamilyAttemptTimeout: 2_000,
     ...(all && { lookup: (_name, _options, done) => process.nextTick(done, null, all) }),
-  })
-  return established(socket, 'connect', signal)
+  }
+  if (url.protocol !== 'https:') return established(network.connect(options), 'connect', signal)
+  const socket = network.connectTls({ ...options, ...tlsOptions(url) })
+  return established(socket.setNoDelay(), 'secureConnect', signal)
 }
 
-async function secure(socket: Socket, url: URL, signal: AbortSignal): Promise<Socket> {
-  if (url.protocol !== 'https:') return socket
+function tlsOptions(url: URL): { host: string; secureContext: SecureContext; servername?: string } {
   const host = hostOf(url)
-  const tls = process.getBuiltinModule('node:tls')
-  const secureContext = (sharedContext ??= tls.createSecureContext())
-  const options = { socket, host, secureContext, ...(isIP(host) ? {} : { servername: host }) }
-  return established(tls.connect(options), 'secureConnect', signal)
+  sharedContext ??= process.getBuiltinModule('node:tls').createSecureContext()
+  return { host, secureContext: sharedContext, ...(isIP(host) ? {} : { servername: host }) }
 }
 
 async function established(socket: Socket, event: string, signal: AbortSignal): Promise<Socket> {

@@ -1,6 +1,6 @@
-// Frees the buffers of a transfer early. Node.js allocates two for every chunk of a response. If they
-// are left to the garbage collector, it marks the daemon's entire heap after every 20 MiB, which
-// takes more CPU time than the transfer itself.
+// Frees the buffers of a transfer early. Node.js allocates one for every chunk of a response. If they
+// are left to the garbage collector, it marks the daemon's entire heap after every 40 MiB, which
+// takes about as much CPU time as the transfer itself.
 
 /** Empties a buffer that is no longer used. A slice of a larger allocation is left unchanged. */
 export function freeBuffer({ buffer, byteLength }: Uint8Array): void {

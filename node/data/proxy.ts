@@ -12,7 +12,7 @@ export type Environment = Readonly<Record<string, string | undefined>>
 /** Parses the URL of a proxy. As in curl, the scheme defaults to http. */
 export function parseProxy(text: string): URL {
   const url = URL.parse(text.includes('://') ? text : `http://${text}`)
-  if (url?.protocol === 'http:' || url?.protocol === 'https:') return url
+  if (url?.protocol === 'http:') return url
   // The text may contain a password, so the message does not quote it.
   throw new DataError('unavailable', 'invalid proxy: expected http://[USER:PASSWORD@]HOST:PORT')
 }

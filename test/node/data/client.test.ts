@@ -1,16 +1,17 @@
 // Tests the HTTP client's guard, redirects, timeouts and proxy, with nginx and tinyproxy [DATA-7].
 // Public addresses appear only in an injected resolver: every socket goes to 127.0.0.1.
 
+import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { connect, Socket, type TcpNetConnectOpts } from 'node:net'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
-import { setDefaultCACertificates } from 'node:tls'
+import { connect as connectTls, setDefaultCACertificates } from 'node:tls'
 import { openHttpClient, type HttpClientOptions } from '../../../node/data/client.ts'
-import type { Network } from '../../../node/data/connection.ts'
+import { systemNetwork, type Network } from '../../../node/data/connection.ts'
 import type { AddressPolicy, HttpRequest } from '../../../node/data/interface.ts'
-import { assert, suite, type Context } from '../../harness.ts'
+import { assert, eventually, suite, type Context } from '../../harness.ts'
 import { startFileServer, type FileServer } from '../../real/data/file-server.ts'
 import { startServer } from '../../real/data/service.ts'
 import { freePort } from '../../real/free-ports.ts'
@@ -22,7 +23,10 @@ const portOf = (origin: string): number => Number(new URL(origin).port)
 let secure: FileServer
 
 t.before(async (ctx) => {
-  const directives = ['location = /name { return 200 "$ssl_server_name $http_host"; }']
+  const directives = [
+    'location = /name { return 200 "$ssl_server_name $http_host"; }',
+    'location = /closing { keepalive_timeout 0; }',
+  ]
   secure = await startFileServer(ctx, { tls: true, directives })
   writeFileSync(join(secure.root, 'file'), 'content')
   setDefaultCACertificates([readFileSync(secure.certificate, 'utf8')])
@@ -46,15 +50,17 @@ function open(
 /** Resolves names from a table, records the intended addresses, and connects to a local port. */
 function fakeNetwork(names: Record<string, string[]>): Network & { dialed: unknown[] } {
   const dialed: unknown[] = []
+  const connectLocally = ({ host = '', port, lookup }: TcpNetConnectOpts): Socket => {
+    lookup?.(host, { all: true }, (_, addresses) => dialed.push(addresses))
+    return connect(port === 443 ? portOf(secure.origin) : port, '127.0.0.1')
+  }
   return {
     dialed,
     resolve: async (name) =>
       names[name] ?? Promise.reject(Object.assign(new Error(name), { code: 'ENOTFOUND' })),
     localAddresses: () => ['12.0.0.1'],
-    connect({ host = '', port, lookup }: TcpNetConnectOpts) {
-      lookup?.(host, { all: true }, (_, addresses) => dialed.push(addresses))
-      return connect(port === 443 ? portOf(secure.origin) : port, '127.0.0.1')
-    },
+    connect: connectLocally,
+    connectTls: (options) => connectTls({ ...options, socket: connectLocally(options) }),
   }
 }
 
@@ -74,6 +80,35 @@ t(
   },
 )
 
+t(
+  'a slow reader gets intact TLS responses, whether the connection is reused or closed',
+  async (ctx) => {
+    const content = Array.from({ length: 300_000 }, (_, index) => index).join()
+    for (const name of ['large', 'closing']) writeFileSync(join(secure.root, name), content)
+    const client = openHttpClient({ environment: {} })
+    ctx.after(() => client.close())
+    for (const name of ['large', 'large', 'closing', 'large']) {
+      const { body } = await client.request({ url: `${secure.origin}/${name}`, signal: ctx.signal })
+      await eventually(() => body.readableLength >= body.readableHighWaterMark)
+      assert.ok(body.readableLength < content.length / 2, 'the socket is paused')
+      assert.ok((await text(body)) === content)
+    }
+  },
+)
+
+t('the system network connects with TLS to the address from lookup', async () => {
+  const socket = systemNetwork.connectTls({
+    host: 'unresolvable.invalid',
+    servername: 'localhost',
+    port: portOf(secure.origin),
+    autoSelectFamily: true,
+    lookup: (_name, _options, done) =>
+      process.nextTick(done, null, [{ address: '127.0.0.1', family: 4 }]),
+  })
+  await once(socket, 'secureConnect')
+  socket.destroy()
+})
+
 t('no connection is made to an address that is not public', async (ctx) => {
   const names = {
     mixed: ['11.0.0.1', '10.0.0.1'],
@@ -81,7 +116,7 @@ t('no connection is made to an address that is not public', async (ctx) => {
     never: ['13.0.0.1'],
     none: [],
   }
-  const network = { ...fakeNetwork(names), connect: () => assert.fail('connected') }
+  const network = { ...fakeNetwork(names), connectTls: () => assert.fail('connected') }
   const get = open(ctx, { from: ['public'], never: ['13.0.0.0/8'] }, { network })
   const literals = ['127.1', '0x7f000001', '2130706433', '0177.0.0.1', '[::1]', '[::ffff:10.0.0.1]']
   for (const host of [...Object.keys(names), ...literals]) {
