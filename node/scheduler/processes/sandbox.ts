@@ -287,6 +287,9 @@ function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>):
   const rebuilt = [...new Set([...closed, ...missing])].sort((a, b) => a.length - b.length)
   const omitted = image ? [...foreign, '/boot', '/sys'] : []
   const roots = ['/', ...empty, ...rebuilt, ...covered]
+  const isNested = (path: string): boolean => mountPoints.some((one) => isBelow(path, one))
+  const inputs = (paths: readonly string[]): string[] =>
+    paths.flatMap((path) => [...parentArguments(path, roots), '--ro-bind', path, path])
   return [
     ...ignoringArguments(shielded),
     'bwrap',
@@ -315,13 +318,10 @@ function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>):
     ...readable(options.show.filter(inTmp)),
     ...covered.flatMap((path) => ['--tmpfs', path]),
     ...readable(shown.filter((one) => covered.some((path) => isBelow(one, path)))),
-    // Outer paths come first, because they would cover inner ones.
-    ...[...readOnly, ...mountPoints]
-      .sort((a, b) => a.length - b.length)
-      .flatMap((path) => [
-        ...parentArguments(path, roots),
-        ...(mountPoints.includes(path) ? ['--bind', directory!, path] : ['--ro-bind', path, path]),
-      ]),
+    ...inputs(readOnly.filter((path) => !isNested(path))),
+    ...mountPoints.flatMap((path) => [...parentArguments(path, roots), '--bind', directory!, path]),
+    // These must follow the task's directory, which would otherwise cover them.
+    ...inputs(readOnly.filter(isNested)),
     ...(image && directory !== undefined
       ? imageMounts({ ...task, image, directory }, { root: sandboxImageRoot, isSandboxed: true })
       : []),

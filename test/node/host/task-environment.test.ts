@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { loginEnvironment } from '../../../node/host/login-environment.ts'
 import { scriptFiles } from '../../../node/host/script-setup.ts'
 import { taskEnvironmentOf } from '../../../node/host/task-environment.ts'
+import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { encodeVariables } from '../../../protocol/rules/jobs/job-variables.ts'
 import { assert, suite } from '../../harness.ts'
 
@@ -117,4 +118,29 @@ export MODULEPATH='/opt/a b' MY_SECRET=no EDITOR=ed PATH=/opt/bin:$PATH\n`,
   }
   const without = await loginEnvironment({ isSandboxed: false, base: { PATH: '/nowhere' } })
   assert.equal([...without], [['PATH', '/nowhere']])
+})
+
+t("[IMAGE-5] an image gets neither the host's software nor the submitter's", () => {
+  const sizes = { common_bytes: 0, task_bytes_max: 0, source_bytes: 0 }
+  const image = { name: 'tiny', archs: [] }
+  const job = {
+    environment: encodeVariables({ named, inherited }),
+    dialect: 'slurm',
+    script: '',
+    seen_at: '/scratch/ada/p',
+    data: { list: sha256Hex(''), ...sizes, origins: [], datasets: [], image },
+  } as const
+  for (const isHome of [true, false]) {
+    const environment = taskEnvironmentOf(job, { login, isHome, isSandboxed: false })
+    assert.equal(Object.fromEntries(environment.variables), {
+      WORK: '/w',
+      VIRTUAL_ENV: '/scratch/ada/p/.venv',
+      OMP_NUM_THREADS: '8',
+      SEED: '7',
+      LICENSE: 'mine',
+    })
+    assert.equal([...environment.fallbacks], [['PATH', ['/scratch/ada/p/.venv/bin']]])
+    assert.equal(environment.modules, [])
+    assert.ok(!scriptFiles('', environment).get('script')!.includes('/usr/bin/env'))
+  }
 })
