@@ -17,7 +17,8 @@ export type ImageSupport =
 
 export async function probeImages(site: ImageSite): Promise<ImageSupport> {
   const runtime = site.images === 'apptainer' ? 'apptainer' : 'bubblewrap'
-  const reason = configObstacle(site) ?? missingPrograms(runtime) ?? (await runFailure(runtime))
+  const reason =
+    configObstacle(site) ?? missingPrograms(runtime) ?? (await runFailure(site, runtime))
   return reason === undefined ? { runtime } : { runtime: undefined, reason }
 }
 
@@ -44,12 +45,17 @@ function missingPrograms(runtime: 'bubblewrap' | 'apptainer'): string | undefine
   return `images require ${list(0)} in the daemon's PATH; install ${list(1)}`
 }
 
-async function runFailure(runtime: 'bubblewrap' | 'apptainer'): Promise<string | undefined> {
+async function runFailure(
+  { isEmbedded }: ImageSite,
+  runtime: 'bubblewrap' | 'apptainer',
+): Promise<string | undefined> {
   const sandbox = unpackSandbox([])
   const failure = await commandFailure([...sandbox, '--', '/bin/sh', '-c', ':'])
   if (failure !== undefined) return `cannot unpack images: ${failure}`
   if (runtime === 'apptainer') return commandFailure(['apptainer', '--version'])
-  const view = ['bwrap', '--cap-drop', 'ALL', '--dev-bind', '/', '/', '--']
+  // A batch job runs as an ordinary user, and the daemon's service may lack root's capabilities.
+  const user = isEmbedded ? [] : ['--unshare-user', '--uid', '65534', '--gid', '65534']
+  const view = ['bwrap', ...user, '--cap-drop', 'ALL', '--dev-bind', '/', '/', '--']
   for (const changeRoot of changeRootArguments) {
     const argv = [...view, ...changeRoot, '/', '/', 'true']
     if ((await commandFailure(argv)) === undefined) return undefined
