@@ -277,7 +277,7 @@ async function exportLedger(context: Context, [named]: readonly string[]): Promi
     json
       ? jsonText(response)
       : `${plural(response.entries, 'entry', 'entries')} written to ${response.directory}, root ` +
-          `hash\n  ${response.rootHash}\nverify them with: gridnode verify ${shellWord(named!)}\n`,
+          `hash\n  ${response.rootHash}\nverify the export with: gridnode verify ${shellWord(named!)}\n`,
   )
   return exitCodes.done
 }

@@ -96,7 +96,7 @@ export function onPolicyRequested(turn: Turn, event: EventOf<'policyRequested'>)
 /** Grants an allocation to a member at the request of an authority's operator. */
 export function onGrantRequested(turn: Turn, event: EventOf<'grantRequested'>): void {
   if (!isMember(turn.view, event.grant.grantee)) {
-    const detail = `${event.grant.grantee} is not a member; see gridnode peers`
+    const detail = `${event.grant.grantee} is not a member; run 'gridnode peers'`
     return refused(turn, event.request, 'not_member', detail)
   }
   if (isRetired(turn.view, event.grant.grantee)) {

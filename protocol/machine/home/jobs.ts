@@ -41,7 +41,7 @@ export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void
   const { document, note } = signed
   const { allocation } = document
   if (allocation !== undefined && !grantNamed(turn, allocation)) {
-    const detail = `this site has no active allocation ${allocation}; see gridnode federation`
+    const detail = `this site has no active allocation ${allocation}; run 'gridnode federation'`
     return answer(turn, request, { kind: 'refused', code: 'no_allocation', detail })
   }
   const wait = checkWait(turn, document)

@@ -94,7 +94,7 @@ function whyNoQuote(
   }
   const { allocation } = document
   if (allocation !== undefined && !grantFor(turn, document)) {
-    const detail = `this site has no active allocation ${allocation}; see gridnode federation`
+    const detail = `this site has no active allocation ${allocation}; run 'gridnode federation'`
     return { code: 'no_allocation', detail }
   }
   const queue = queueRefusal(turn, document, tasks)

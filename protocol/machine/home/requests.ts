@@ -222,8 +222,8 @@ function controlRunning(
   if (sent.value.length === 0) {
     return reject(
       'state',
-      `${command.verb}: none of these tasks of job ${job.id} is running; see gridnode ` +
-        `status ${job.id}`,
+      `${command.verb}: none of these tasks of job ${job.id} is running; ` +
+        `run 'gridnode status ${job.id}'`,
     )
   }
   const size = sentSize(sent.value)
@@ -252,7 +252,7 @@ function requeue(turn: Turn, { job }: Pick<RequestParams, 'job'>, tasks: Ranges)
   if (sent.value.length === 0) {
     return reject(
       'state',
-      `none of these tasks of job ${job.id} is at a host; see gridnode status ${job.id}`,
+      `none of these tasks of job ${job.id} is at a host; run 'gridnode status ${job.id}'`,
     )
   }
   const again = sent.value.reduce<Ranges>(

@@ -136,7 +136,7 @@ export function* judged(turn: Turn, auctionRequest: AuctionRequest): Iterable<Ju
     const { site } = cached.offer
     if (taken.has(site) || cached.expiresEpochMs <= turn.now) continue
     if (isFrozen(turn.view, site)) {
-      const detail = 'there is proof that it misbehaved; see gridnode evidence'
+      const detail = "there is proof that it misbehaved; run 'gridnode evidence'"
       yield { site, why: { reason: 'frozen', detail } }
       continue
     }

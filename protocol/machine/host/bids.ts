@@ -288,7 +288,7 @@ function hostStateFor(
   const cap = capFor(price.rates, factorPermille, { ...taskOf(call), tasks: 1 })
   const bids = bidsTo(turn, home)
   const frozen = isFrozen(turn.view, home)
-    ? `there is proof that ${home} misbehaved; see gridnode evidence`
+    ? `there is proof that ${home} misbehaved; run 'gridnode evidence'`
     : undefined
   const exposed = frozen ?? exposedTo(turn, home)
   const paid = payable(turn, home, call)

@@ -261,7 +261,7 @@ export function publishOnDemand(
       : recent.length >= tariffsOnDemandMax.all
         ? recent
         : []
-  const detail = `the price of ${gpus} GPUs with ${cores} cores is not published yet`
+  const detail = `the price for this size (cores: ${cores}, GPUs: ${gpus}) is not published yet`
   if (full.length > 0) {
     const seconds = Math.ceil((full[0]!.epochMs + hourMs - now) / 1_000)
     return refuse({ reason: 'busy', detail: `${detail}; try again in ${formatDuration(seconds)}` })

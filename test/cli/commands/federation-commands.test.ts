@@ -245,7 +245,7 @@ ledger('exports to a directory of ours, and gives credit', async (ctx) => {
     `\
 5 entries written to ${join(cwd, 'out')}, root hash
   ${'cd'.repeat(32)}
-verify them with: gridnode verify out
+verify the export with: gridnode verify out
 `,
   )
   const credit = ['ledger', '--dir', directory, 'credit', 'b.example', '2.5']

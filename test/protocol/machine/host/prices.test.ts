@@ -228,7 +228,7 @@ t('[PRICE-2, PRICE-3] prices of graphics processors are said when a call needs t
   world.nowMs += 1_200_000
   assert.equal(
     ask(world, pair, {}, 3),
-    'busy: the price of 3 GPUs with 1 cores is not published yet; try again in 40m',
+    'busy: the price for this size (cores: 1, GPUs: 3) is not published yet; try again in 40m',
   )
   assert.equal(ask(world, pair, {}, 0), '3600000', 'others are not concerned')
   assert.equal(ask(world, [host, host], {}, 3), '3600000', 'nor is the site itself')
