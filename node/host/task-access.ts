@@ -342,7 +342,9 @@ async function readOutput(
 /** Removes and stores the first line of terminal output, which is the device name. */
 function extractTtyName(session: Session): void {
   // The sandbox of a task with an image has its /dev below the image.
-  const found = /^((?:\/[\w.-]+)?\/dev\/pts\/\d+)\r?\n/.exec(session.output.toString('latin1', 0, 64))
+  const found = /^((?:\/[\w.-]+)?\/dev\/pts\/\d+)\r?\n/.exec(
+    session.output.toString('latin1', 0, 64),
+  )
   if (!found) return
   session.tty = found[1]
   session.output = session.output.subarray(found[0].length)

@@ -20,7 +20,7 @@ const benches: Readonly<Record<string, () => Promise<Figure[]>>> = {
   arrays: async () => (await import('./arrays.ts')).arrayFigures(),
   console: async () => (await import('./console.ts')).consoleFigures(),
   image: async () => (await import('./image.ts')).imageFigures(),
-  images: async () => (await import('./images.ts')).containerFigures(),
+  containers: async () => (await import('./containers.ts')).containerFigures(),
 }
 
 const named = process.argv.slice(2)

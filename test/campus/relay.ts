@@ -26,7 +26,7 @@ export async function relayPorts(
     await once(server.listen(join(directory, port)), 'listening')
     ctx.after(() => void server.close())
   }
-  const [command = '', ...args] = [...within, process.execPath, import.meta.filename, directory]
+  const [command, ...args] = [...within, process.execPath, import.meta.filename, directory]
   const relay = spawn(command, [...args, ...ports], { stdio: ['ignore', 'pipe', 'inherit'] })
   const exited = once(relay, 'exit')
   ctx.after(async () => {
