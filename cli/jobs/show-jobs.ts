@@ -11,6 +11,7 @@ import {
 import { formatRanges, rangesOf } from '../../protocol/base/ranges.ts'
 import { formatBytes, formatDuration } from '../../protocol/base/units.ts'
 import { ceilingsText } from '../../protocol/rules/jobs/constraints.ts'
+import { inputFacts } from '../../protocol/rules/jobs/data/input-text.ts'
 import { uploadedText } from '../../protocol/rules/jobs/data/upload-text.ts'
 import { isCountsNote } from '../../protocol/rules/jobs/legacy-reasons.ts'
 import { outputsText } from '../../protocol/rules/jobs/output-names.ts'
@@ -130,7 +131,7 @@ function detailText(context: Context, detail: JobDetail): string {
   if (detail.heldTasks !== undefined) fact('held', `tasks ${detail.heldTasks}`)
   if (detail.queue !== undefined) fact('queue', detail.queue)
   if (detail.requirements !== '') fact('requires', detail.requirements)
-  if (detail.inputsBytes > 0) fact('inputs', formatBytes(detail.inputsBytes))
+  for (const [label, text] of inputFacts(detail)) fact(label, text)
   if (detail.outputs.length > 0) fact('outputs', outputsText(detail.outputs))
   if (detail.uploads) fact('uploads', uploadedText(detail.uploads))
   const restarts = Math.max(0, ...detail.taskRows.map((row) => row.restarts ?? 0))

@@ -260,10 +260,16 @@ async function finish(context: Context, watch: Watch, summary: JobSummary): Prom
       ? `${JSON.stringify({ kind: 'fetched', ...fetched })}\n`
       : `${plural(fetched.files, 'file')} in ${watch.fetchInto}\n`
     await terminal.out.write(watch.quiet && !json ? '' : text)
-  } else if (!json && !watch.quiet && summary.sites.length > 0) {
+  } else if (!json && !watch.quiet && summary.sites.length > 0 && !neverStarted(detail)) {
     await terminal.err.write(`results: ${context.suggest('fetch', watch.job)}\n`)
   }
   return detail ? exitCodeOf(detail) : exitCodes.done
+}
+
+/** Tasks whose inputs could not be fetched have no results. */
+function neverStarted(detail: JobDetail | undefined): boolean {
+  const unstarted = detail?.taskRows.filter(({ reason }) => reason === 'source_failed')
+  return detail !== undefined && unstarted?.length === detail.tasks.total
 }
 
 /**

@@ -11,14 +11,20 @@ const entriesShown = 20
 
 /** Describes the image and the size of the inputs. */
 export function summaryText(data: ResolvedData, key: JobData, tasks: number): string {
-  const own = key.task_bytes_max > 0 ? `, up to ${formatBytes(key.task_bytes_max)} per task` : ''
+  const { common_bytes: common, task_bytes_max: own, datasets } = key
   const sizes =
     tasks === 1
-      ? `${formatBytes(key.common_bytes + key.task_bytes_max)} of inputs`
-      : `${formatBytes(key.common_bytes)} common to all${own}`
-  const sets = key.datasets.length === 1 ? 'data set' : 'data sets'
-  const datasets = key.datasets.length > 0 ? `; ${sets} ${listed(key.datasets)}` : ''
-  return `${imageText(data)}${plural(tasks, 'task')}; ${sizes}${datasets}\n`
+      ? [common + own > 0 && `${formatBytes(common + own)} of inputs`]
+      : [
+          common > 0 && `${formatBytes(common)} common to all`,
+          own > 0 && `up to ${formatBytes(own)} per task`,
+        ]
+  const parts = [
+    plural(tasks, 'task'),
+    sizes.filter(Boolean).join(', '),
+    datasets.length > 0 && `data ${datasets.length === 1 ? 'set' : 'sets'} ${listed(datasets)}`,
+  ]
+  return `${imageText(data)}${parts.filter(Boolean).join('; ')}\n`
 }
 
 export function pinsText({ terminal, style }: Context, data: ResolvedData): string {

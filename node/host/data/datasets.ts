@@ -1,6 +1,6 @@
 // [DATA-11] Resolves a path in a data set of this site.
 
-import { realpath } from 'node:fs/promises'
+import { access, constants, realpath } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { DataConfig } from '../../config/data.ts'
 import { DataError } from '../../data/interface.ts'
@@ -30,6 +30,13 @@ export async function resolveDataset(
   if (root === undefined) throw new DataError('gone', `${site} has no data set ${name}`)
   const path = await resolved(join(root, subpath))
   if (path !== undefined && isWithin(path, root)) return { root, path }
+  const isSearchable = await access(root, constants.X_OK).then(
+    () => true,
+    () => false,
+  )
+  if (!isSearchable) {
+    throw new DataError('gone', `${site} cannot read its data set ${name}: permission denied`)
+  }
   throw new DataError('gone', `the data set ${name} of ${site} does not contain ${subpath}`)
 }
 

@@ -3,6 +3,7 @@
 // the group if configured). Amounts are decimal strings of microcredits, times are epoch
 // milliseconds, and sizes are bytes. Every non-2xx response carries an `ApiError`.
 
+import type { DataSummary } from '../../../protocol/rules/jobs/data/input-text.ts'
 import type { Uploads } from '../../../protocol/rules/jobs/data/upload-text.ts'
 import type { TaskReason } from '../../../protocol/rules/jobs/task-reason.ts'
 import type { Unreturned } from '../../../protocol/rules/jobs/unreturned.ts'
@@ -195,6 +196,8 @@ export interface JobDetail extends JobSummary {
   readonly policy: string
   readonly budget: string
   readonly inputsBytes: number
+  /** The image, remote inputs and data sets, if the job has any. */
+  readonly data?: DataSummary
   readonly outputs: readonly string[]
   readonly requirements: string
   /** Task numbers, as ranges. */

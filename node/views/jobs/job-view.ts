@@ -24,6 +24,7 @@ import type {
   Job,
 } from '../../../protocol/machine/model/home-records.ts'
 import { auctionKey, taskKey } from '../../../protocol/machine/model/tables.ts'
+import { dataSummary } from '../../../protocol/rules/jobs/data/input-text.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { legacyWaitReason, taskReasonOf } from '../../../protocol/rules/jobs/legacy-reasons.ts'
 import type { Wait } from '../../../protocol/rules/jobs/wait-reason.ts'
@@ -286,6 +287,7 @@ export function jobDetail(tables: Tables, job: Job, only?: Ranges): JobDetail {
     ...(document.start_by_ms && { startByEpochMs: document.start_by_ms }),
     ...(document.sites_max && { sitesMax: document.sites_max }),
     ...ceilingsOf(document),
+    ...(document.data && { data: dataSummary(document.data) }),
     taskRows: only
       ? rowsOf(tasksOf(tables, job.id, only), namedRowsMax)
       : rowsOf(firstTasks(tables, job.id), taskRowsMax),

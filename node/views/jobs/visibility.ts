@@ -61,7 +61,7 @@ export function publicTask({ detail: _, ...row }: TaskRow): TaskRow {
 }
 
 /** Removes the private fields from a result of `asSeen`. */
-export function publicDetail({ uploads: _uploads, ...detail }: JobDetail): JobDetail {
+export function publicDetail({ uploads: _uploads, data: _data, ...detail }: JobDetail): JobDetail {
   const { streams: _, unreturned: _files, asked: _asked, givenBack: _back, ...rest } = detail
   return {
     ...rest,

@@ -4,6 +4,7 @@
 import { clip } from '../../base/clip.ts'
 import { formatCredits } from '../../base/units.ts'
 import { missingContainerProgram } from '../../rules/jobs/container-program.ts'
+import { providedCount } from '../../rules/jobs/data/data-needs.ts'
 import { offeredGpuModels, requiredGpuModel, withGpuModel } from '../../rules/jobs/gpu-model.ts'
 import { checkResourceCombination, checkResources, needsOf } from '../../rules/jobs/needs.ts'
 import { compileRequirement, type Requirement } from '../../rules/jobs/requirements.ts'
@@ -162,9 +163,9 @@ function unsuitable(
   requirement: Requirement | undefined,
   candidate: Candidate,
 ): Miss | undefined {
-  const miss = (reason: ObstacleReason, explain: Miss['explain']): Miss => ({
+  const miss = (reason: ObstacleReason, explain: Miss['explain'], merit = 0): Miss => ({
     reason,
-    merit: 0n,
+    merit: BigInt(merit),
     candidate,
     explain,
   })
@@ -187,7 +188,8 @@ function unsuitable(
   const needs = { abilities, gpus: 0, licences: [], ...(data && { data }) }
   const able = checkResources({ cores: 0, memory_mib: 0, needs }, site)
   if (!able.ok) {
-    return miss('ability', (sites) => ({
+    const provided = data && site.data ? providedCount(data, site.data) : 0
+    const explain: Miss['explain'] = (sites) => ({
       reason: 'ability',
       detail: `needs a feature that no ${sites} has (${candidate.offer.site}: ${
         able.refusal.detail
@@ -200,7 +202,8 @@ function unsuitable(
             : data && (missing === undefined || missing === 'data')
               ? 'change its inputs or image; gridnode offers SITE lists what a site provides'
               : 'remove that request',
-    }))
+    })
+    return miss('ability', explain, provided)
   }
   if (isMet(requirement, candidate)) return undefined
   const model = requiredGpuModel(document.requirements)

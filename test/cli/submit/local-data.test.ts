@@ -86,7 +86,7 @@ local('[DATA-3] a data set is named in the job, and counts as an input', async (
   writeFiles(at.cwd, { 'job.sh': script(...lines), 'index/a.fa': '' })
   const ran = await at.command('submit', 'job.sh')
   assert.equal(ran.err, '')
-  assert.match(ran.out, '1 task; 0 B of inputs; data sets cvmfs and genomes')
+  assert.match(ran.out, '1 task; data sets cvmfs and genomes')
   const { list, document } = at.received()
   assert.equal(list, {
     entries: [{ kind: 'dataset', name: 'genomes', path: 'index', subpath: 'hg38' }],

@@ -102,7 +102,7 @@ remote('[DATA-1] pins a URL by its ETag, date or checksum', async (ctx) => {
       ['part', 3, 3],
     ],
   )
-  assert.match(array.out, '2 tasks; 0 B common to all, up to 3 B per task')
+  assert.match(array.out, '2 tasks; up to 3 B per task')
   assert.match(
     await at.error('--array=1-5', part),
     `task 2 has no input ${web.origin}/part-2 (inputs of 2 more tasks`,

@@ -108,4 +108,5 @@ t('a missing interpreter fails the job without a charge', async () => {
   const { out } = await gridnodeAs(home, ['status', job], { user: 'ann', folder })
   assert.match(out, 'the image has no /bin/bash')
   assert.match(out, '0.00 cr spent')
+  assert.match(out, /image +data:images\/root\n +inputs +.*; data set images\n/)
 })

@@ -114,6 +114,18 @@ function failSources(world: World, task?: number): string[] {
   return failedAt
 }
 
+t('[DATA-3] a job that fits nowhere names the site that provides most of its data', () => {
+  const [world, home, first, second] = dataFederation(3)
+  observe(world, first, { missingDatasets: ['genomes'] })
+  pass(world, untilHeardMs)
+  shareOffers(world)
+  const job = dataJob({ datasets: ['genomes'], common_bytes: 800 * gibibyte })
+  submitJob(world, home, job)
+  pass(world, 1_000)
+  const detail = view(home).get('jobs', job.id)?.wait?.obstacle?.detail ?? ''
+  assert.match(detail, `${second!.name}: the inputs require 800 GiB`)
+})
+
 t('[DATA-3] the home calls only sites that can provide the data, and states why', () => {
   const [world, home, host] = dataFederation(2)
   const image = { name: 'tiny', archs: ['x86_64'] }

@@ -1,6 +1,7 @@
 // The tasks tab of a job: counts by state, a map of all tasks, failures, resource usage and cost.
 
 import { formatBytes, formatDuration } from '../../../../protocol/base/units.ts'
+import { inputFacts } from '../../../../protocol/rules/jobs/data/input-text.ts'
 import { uploadedText, uploadWarnings } from '../../../../protocol/rules/jobs/data/upload-text.ts'
 import { outputsText } from '../../../../protocol/rules/jobs/output-names.ts'
 import { unreturnedWarnings } from '../../../../protocol/rules/jobs/unreturned-text.ts'
@@ -270,7 +271,7 @@ function Facts({ job }: { job: JobDetail }): Shown {
   if (startByEpochMs !== undefined) facts.push(['start by', clockText(startByEpochMs)])
   if (deadlineEpochMs !== undefined) facts.push(['deadline', clockText(deadlineEpochMs)])
   if (heldTasks !== undefined) facts.push(['held', `tasks ${heldTasks}`])
-  if (job.inputsBytes > 0) facts.push(['inputs', formatBytes(job.inputsBytes)])
+  for (const [label, text] of inputFacts(job)) facts.push([label, plain(text)])
   if (outputs.length > 0) facts.push(['outputs', plain(outputsText(outputs))])
   if (job.uploads) facts.push(['uploads', plain(uploadedText(job.uploads))])
   for (const text of [...uploadWarnings(job), ...unreturnedWarnings(job)])

@@ -62,6 +62,12 @@ export function allowsOrigin(from: readonly string[], origin: string): boolean {
   return from.includes(origin) || (isDefaultHttps && from.includes(publicOrigins))
 }
 
+/** Counts the job's origins and data sets that the site provides, to find the closest match. */
+export function providedCount(needs: DataNeeds, site: SiteData): number {
+  const origins = needs.origins.filter((one) => allowsOrigin(site.from, one))
+  return origins.length + site.datasets.filter(({ name }) => needs.datasets.includes(name)).length
+}
+
 /** Returns why the site cannot provide the data, or undefined if it can. */
 export function dataMismatch(needs: DataNeeds, site: SiteData): string | undefined {
   const origin = needs.origins.find((one) => !allowsOrigin(site.from, one))
