@@ -1,7 +1,8 @@
 // Observes what this site can offer for the data of jobs: the cache, the image runtime, container
 // programs and the directories of the data sets. Programs are probed once per loaded config.
 
-import { stat } from 'node:fs/promises'
+import { access, constants, stat } from 'node:fs/promises'
+import { formatBytes } from '../../protocol/base/units.ts'
 import { containerPrograms } from '../../protocol/rules/jobs/container-program.ts'
 import type { DataCapacity } from '../../protocol/rules/market/site-data.ts'
 import type { Config } from '../config/config.ts'
@@ -17,6 +18,8 @@ export interface DataObserver {
   images(): Promise<ImageSupport>
   capacity(cache: {
     readonly bytesMax: number
+    /** The size of the cache's file system, or 0 if it is unknown. */
+    readonly diskBytes: number
     readonly keptSinceEpochMs?: number
   }): Promise<DataCapacity>
 }
@@ -30,6 +33,7 @@ const timeoutMs = 10_000
 export function openDataObserver(
   current: { readonly config: Config },
   driver: Scheduler,
+  isMember: (site: string) => boolean,
 ): DataObserver {
   const probes = new WeakMap<Config, Promise<readonly [ImageSupport, Programs]>>()
   const checkDirectory = directoryChecker()
@@ -47,7 +51,7 @@ export function openDataObserver(
   }
   return {
     images: async () => (await probed(current.config))[0],
-    async capacity({ bytesMax, keptSinceEpochMs }) {
+    async capacity({ bytesMax, diskBytes, keptSinceEpochMs }) {
       const { config } = current
       const [support, programs] = await probed(config)
       const checked = await Promise.all(
@@ -61,8 +65,14 @@ export function openDataObserver(
       const missing = checked.flat()
       const { images } = config.data
       const reason = support.runtime || images === 'none' ? undefined : support.reason
+      const exceedsDisk = diskBytes > 0 && bytesMax > diskBytes
+      const unknownHomes = [...config.data.datasets].flatMap(([name, { homes }]) =>
+        homes
+          .filter((site) => !isMember(site))
+          .map((site) => `dataset.${name}.homes names ${site}, which is not a member`),
+      )
       return {
-        cacheBytesMax: bytesMax,
+        cacheBytesMax: exceedsDisk ? diskBytes : bytesMax,
         ...(keptSinceEpochMs !== undefined && { keptSinceEpochMs }),
         images: support.runtime === 'apptainer' ? 'gpu' : support.runtime ? 'cpu' : 'none',
         missingDatasets: missing.map(({ name }) => name),
@@ -70,6 +80,10 @@ export function openDataObserver(
         problems: [
           ...(reason !== undefined && images !== 'auto' ? [reason] : []),
           ...missing.map(({ problem }) => problem),
+          ...unknownHomes,
+          ...(exceedsDisk
+            ? [`data.cache_max exceeds its file system of ${formatBytes(diskBytes)}`]
+            : []),
         ],
         ...(reason && images === 'auto' && driver.abilities.seenAt && { imageNote: reason }),
       }
@@ -114,7 +128,9 @@ function directoryChecker(): (path: string) => Promise<string | undefined> {
 
 async function directoryError(path: string): Promise<string | undefined> {
   try {
-    return (await stat(path)).isDirectory() ? undefined : 'is not a directory'
+    if (!(await stat(path)).isDirectory()) return 'is not a directory'
+    await access(path, constants.X_OK)
+    return undefined
   } catch (error) {
     return codeOf(error) === 'ENOENT' ? 'does not exist' : `is inaccessible (${messageOf(error)})`
   }

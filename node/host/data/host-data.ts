@@ -7,6 +7,7 @@ import type { Tables } from '../../../protocol/base/tables.ts'
 import type { DataCapacity } from '../../../protocol/rules/market/site-data.ts'
 import type { CurrentConfig } from '../../config/current-config.ts'
 import type { DataConfig } from '../../config/data.ts'
+import { diskBytes as sizeOfDisk } from '../../data/cache-directory.ts'
 import { openDataCache } from '../../data/cache.ts'
 import type { ImageSupport } from '../../data/image-support.ts'
 import type { DataCache, HttpClient } from '../../data/interface.ts'
@@ -62,7 +63,12 @@ export async function openHostData(parts: HostDataParts): Promise<HostData> {
   })
   const warn = (error: unknown): void =>
     logger.warn('cannot clean up the data cache', { error: messageOf(error) })
-  const observer = openDataObserver(current, driver)
+  const observer = openDataObserver(
+    current,
+    driver,
+    (site) => site === current.self.site || get(tables, 'members', site) !== undefined,
+  )
+  const diskBytes = await sizeOfDisk(jobsDirectory)
   current.reloaded.add(() => void cache.trim().catch(warn))
   const release = async (tranche: TrancheId): Promise<void> => {
     await removeDataDirectory(jobsDirectory, tranche)
@@ -85,6 +91,7 @@ export async function openHostData(parts: HostDataParts): Promise<HostData> {
     capacity: () =>
       observer.capacity({
         bytesMax: cache.usage().bytesMax,
+        diskBytes,
         keptSinceEpochMs: Math.max(cache.keptSinceEpochMs(), chunks.keptSinceEpochMs()),
       }),
     release,
