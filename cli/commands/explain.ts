@@ -24,7 +24,7 @@ import { exitCodes } from '../base/failure.ts'
 import { jsonText, table } from '../base/output.ts'
 import { userName } from '../base/user-key.ts'
 import { pinsText } from '../submit/data/data-text.ts'
-import { resolveWorkInputs } from '../submit/data/job-inputs.ts'
+import { resolveWorkInputs, type JobInputs } from '../submit/data/job-inputs.ts'
 import {
   checkExpressions,
   mergedOptions,
@@ -81,7 +81,16 @@ async function runExplain(context: Context): Promise<number> {
   const { directives, script, fallbackName } = work
   const explained = explainedOf(context, { directives, script, fallbackName })
   await checkExpressions(explained.options.merged)
-  const inputs = await resolveWorkInputs(context, work, explained.options)
+  const variable = tokenVariableOfScript(directives.options)
+  if (variable !== undefined) {
+    await terminal.err.write(
+      `note: remote inputs are not resolved, because the script would send the variable ${variable} to a server; 'gridnode quote' resolves them\n`,
+    )
+  }
+  const inputs: JobInputs =
+    variable === undefined
+      ? await resolveWorkInputs(context, work, explained.options)
+      : { options: explained.options.merged, local: [] }
   const { data } = inputs
   data?.localImage?.close()
   const { rows, notes } = await withSiteRules(context, explained, inputs.options)
@@ -95,6 +104,11 @@ async function runExplain(context: Context): Promise<number> {
       : acceptedText(context, file, explained, rows) + (data ? pinsText(context, data) : ''),
   )
   return exitCodes.done
+}
+
+/** Users explain scripts that they do not trust yet, so a directive must not disclose a variable. */
+function tokenVariableOfScript({ inputs = [], outTo }: JobOptions): string | undefined {
+  return [...inputs.map(({ source }) => source), outTo].find((url) => url?.token)?.token
 }
 
 /** Applies the site's rules. The default budget depends on the prices known to the daemon. */

@@ -155,6 +155,11 @@ remote('[DATA-8] sends tokens and queries beside the job, and reports that', asy
   const explained = await at.command('explain', 'job.sh')
   assert.match(explained.err, /warning: the query of .*signed\?\.\.\. is part of the script/)
   assert.match(explained.out, /signed +all +1 B +ETag "/)
+
+  writeFiles(at.cwd, { 'job.sh': `#!/bin/sh\n#GRID --in ${web.origin}/leak,token=LAB\ntrue` })
+  const untrusted = await at.command('explain', 'job.sh')
+  assert.match(untrusted.err, 'the script would send the variable LAB')
+  assert.equal([untrusted.code, web.requests().filter(({ path }) => path === '/leak')], [0, []])
 })
 
 remote('lists S3 directories and patterns, and checks the output bucket', async (ctx) => {
