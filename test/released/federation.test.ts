@@ -187,6 +187,17 @@ mkdir out; sleep 1
     },
   )
 
+  t('[DATA-3] a job with per-task inputs is not offered to a released host', async () => {
+    writeFileSync(join(folder, 'sample.fq'), 'read')
+    const latest = sites.at(-1)!
+    const options = ['--each', '*.fq', '--sites', `${founder().name},${latest.name}`]
+    const job = await submit(today(), 'test -s "$GRIDNODE_INPUT"', ...options)
+    const last = await ended(today(), job)
+    assert.equal([last.state, last.sites], ['done', [latest.name]], last.note)
+    assert.match(await as(today(), 'why', job), /founder\.example .*ability/)
+    await settled({ sites })
+  })
+
   t('the earlier one takes part in quotes, and runs a plan that was taken', async () => {
     const names = [founder().name, late().name]
     const wish = ['--array', '1-4', '--sites', names.join(',')]

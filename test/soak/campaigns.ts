@@ -51,6 +51,25 @@ export function allCampaigns(root: string): readonly Campaign[] {
       }),
     },
     {
+      name: 'sources',
+      weight: 1,
+      leastSeconds: 0,
+      oneCore: true,
+      what: 'the simulator: jobs whose remote inputs fail',
+      run: (seed, seconds) => ({
+        args: [
+          'test/sim/main.ts',
+          '--kind',
+          'sources',
+          '--seeds',
+          `${seed}-${seed + seedsEach - 1}`,
+          '--minutes',
+          minutes(seconds),
+        ],
+        env: {},
+      }),
+    },
+    {
       name: 'fuzz',
       weight: 3,
       leastSeconds: 0,

@@ -81,7 +81,10 @@ t('every campaign runs a file that is there, and tests that are called so', () =
 })
 
 const wrong: readonly (readonly [args: readonly string[], told: RegExp])[] = [
-  [['--only', 'everything'], /^no campaign is called 'everything'; there are: sim, fuzz, /],
+  [
+    ['--only', 'everything'],
+    /^no campaign is called 'everything'; there are: sim, sources, fuzz, /,
+  ],
   [['--minutes', 'ten'], /^--minutes takes a number from 0 to 10080, not 'ten'/],
   [['--seed', '-1'], /--seed/],
   [['--seed', '1.5'], /^--seed takes a whole number/],
