@@ -68,7 +68,7 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
     network,
     serving,
     watchers,
-    people: users,
+    users,
     operators: () => current.config.operators,
   })
   serving.register({ matches: isJobRequest, handle: requests.respond })
@@ -85,9 +85,8 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
     restartKeys: () => current.restartKeys,
     configRefusal: (next) => checkConfigUsable(next, driver),
   })
-  const upkeep = opened.add(
-    openUserMaintenance({ people: users, chunks, directory, logger }),
-    (one) => one.stop(),
+  const upkeep = opened.add(openUserMaintenance({ users, chunks, directory, logger }), (one) =>
+    one.stop(),
   )
   const notices = opened.add(
     openNotices({
@@ -162,8 +161,8 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
     ticketService: core.ticketService,
     requests,
     quotes: openQuotes({ self, loop, watchers }),
-    people: users,
-    logins: openLogins({ ...config.console, loop, watchers, people: users, site: self.site }),
+    users,
+    logins: openLogins({ ...config.console, loop, watchers, users, site: self.site }),
     logKey: keys.log,
     networkKey: keys.network,
     liveLog: core.liveLog,

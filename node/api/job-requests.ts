@@ -59,7 +59,7 @@ export interface RequestParts {
   readonly network: Pick<Network, 'request' | 'peersUp'>
   readonly serving: Pick<Serving, 'request'>
   readonly watchers: Watchers
-  readonly people: Pick<Users, 'handleRequest' | 'nearlySpentFor' | 'checkMembership'>
+  readonly users: Pick<Users, 'handleRequest' | 'nearlySpentFor' | 'checkMembership'>
   /** Returns operator names by hexadecimal public key. Operators may control every job. */
   operators(): ReadonlyMap<string, string>
 }
@@ -238,7 +238,7 @@ async function handleLocally(parts: RequestParts, incoming: IncomingRequest): Re
   const operator = operatorOf(parts, request, incoming.isAdmin === true)
   if (!operator.ok) return operator
   if (request.verb === 'account' || request.verb === 'claim') {
-    const result = await parts.people.handleRequest(request, incoming.isAdmin === true)
+    const result = await parts.users.handleRequest(request, incoming.isAdmin === true)
     return result.ok ? ok(value(result.value)) : result
   }
   if (request.verb === 'list') return ok(value(listOf(parts, request, incoming.args)))
@@ -297,13 +297,13 @@ function value(of: unknown): AskResponse {
 }
 
 /** Returns a job's details with the script truncated, because the response size is limited. */
-function shortDetail({ loop: { tables }, people }: RequestParts, job: Job, tasks?: string) {
+function shortDetail({ loop: { tables }, users }: RequestParts, job: Job, tasks?: string) {
   const only = tasks === undefined ? undefined : parseRanges(tasks, { last: limits.taskNumberMax })
   const detail = jobDetail(tables, job, only)
   return {
     ...detail,
     script: detail.script.slice(0, scriptCharactersMax),
-    ...people.nearlySpentFor(job),
+    ...users.nearlySpentFor(job),
   }
 }
 
@@ -359,7 +359,7 @@ async function applyCommand(
   const { loop, watchers, chunks } = parts
   // [NAME-8]
   const document = command.verb === 'release' && get(loop.tables, 'jobNotes', job.id)?.document
-  const notMember = document && (await parts.people.checkMembership(document))
+  const notMember = document && (await parts.users.checkMembership(document))
   if (notMember) return notMember
   const inputs = parseHash(command.change?.inputs ?? '')
   if (inputs && (await retainInputs(chunks, job.id, inputs)) > 0) {

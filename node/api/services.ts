@@ -39,7 +39,7 @@ export interface Services {
   readonly watchers: Watchers
   readonly requests: JobRequests
   readonly quotes: Quotes
-  readonly people: Users
+  readonly users: Users
   readonly logins: Logins
   readonly logKey: KeyPair
   readonly networkKey: KeyPair

@@ -30,10 +30,7 @@ export interface SubmissionParts {
   readonly chunks: ChunkStore
   readonly watchers: Watchers
   readonly ticketService: TicketService
-  readonly people: Pick<
-    Users,
-    'checkNotRevoked' | 'checkProven' | 'checkMembership' | 'allowanceOf'
-  >
+  readonly users: Pick<Users, 'checkNotRevoked' | 'checkProven' | 'checkMembership' | 'allowanceOf'>
   /**
    * Whether the caller may be an account other than the daemon's, so that its user name must be
    * proven [NAME-1].
@@ -62,11 +59,11 @@ export async function submit(
   }
   const { document, id } = job.value
   const unproven =
-    parts.people.checkNotRevoked(document.key) ??
-    (parts.mustProve ? parts.people.checkProven(document.key, document.user) : undefined)
+    parts.users.checkNotRevoked(document.key) ??
+    (parts.mustProve ? parts.users.checkProven(document.key, document.user) : undefined)
   const { user } = document
   const refusal =
-    unproven ?? (await parts.people.checkMembership(document)) ?? checkJobDocument(parts, document)
+    unproven ?? (await parts.users.checkMembership(document)) ?? checkJobDocument(parts, document)
   if (refusal) return refusal
   const constraints =
     alter === undefined || get(loop.tables, 'jobs', id)
@@ -101,7 +98,7 @@ export async function submit(
   if (!admitted.ok) return admitted
   const response = admitted.value
   if (response.kind !== 'submitted') return refusalOf(response)
-  const allowance = parts.people.allowanceOf(document)
+  const allowance = parts.users.allowanceOf(document)
   const { already, obstacle } = response
   return ok({
     job: response.job,

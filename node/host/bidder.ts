@@ -16,7 +16,7 @@ import type { Logger } from '../system/logger.ts'
 import { encodeBidderRequest, parseBidderResponse } from './bidder-protocol.ts'
 
 export interface Bidder {
-  ask(question: string, about: BidderQuery): void
+  ask(query: string, about: BidderQuery): void
   /** Stops the running program and starts `program`, unless that is empty. */
   use(program: string): void
   stop(): void
@@ -55,16 +55,16 @@ export function openBidder(
   let downReason = ''
   let lastId = 0
 
-  const report = (question: string, response: BidderResponse): void =>
-    loop.push({ kind: 'bidderAnswered', question, answer: response })
+  const report = (query: string, response: BidderResponse): void =>
+    loop.push({ kind: 'bidderAnswered', question: query, answer: response })
 
-  const fail = (question: string, why: string): void => report(question, { kind: 'nothing', why })
+  const fail = (query: string, why: string): void => report(query, { kind: 'nothing', why })
 
   const terminate = (one: Running, why: string): void => {
     one.watch?.stop()
     one.piped.kill()
     if (running === one) running = undefined
-    for (const question of one.open.values()) fail(question, why)
+    for (const query of one.open.values()) fail(query, why)
     one.open.clear()
   }
 
@@ -129,14 +129,14 @@ export function openBidder(
     const { id, answer: response } = parseBidderResponse(clip(line, lineBytesMax))
     // Programs respond in order, so a response without an id belongs to the oldest request.
     const about = id ?? one.open.keys().next().value
-    const question = about === undefined ? undefined : one.open.get(about)
+    const query = about === undefined ? undefined : one.open.get(about)
     if (response.kind === 'nothing')
       logger.warn('invalid response from the pricing program', { line })
-    if (about === undefined || question === undefined) return
+    if (about === undefined || query === undefined) return
     one.open.delete(about)
     if (response.kind !== 'nothing') exitCount = 0
     watch(one)
-    report(question, response)
+    report(query, response)
   }
 
   const close = (why: string): void => {
@@ -154,10 +154,10 @@ export function openBidder(
 
   use(first)
   return {
-    ask(question, about) {
-      if (!running) return fail(question, downReason)
-      if (running.open.size >= pendingMax) return fail(question, 'too many requests are pending')
-      running.open.set(++lastId, question)
+    ask(query, about) {
+      if (!running) return fail(query, downReason)
+      if (running.open.size >= pendingMax) return fail(query, 'too many requests are pending')
+      running.open.set(++lastId, query)
       if (running.open.size === 1) watch(running)
       running.piped.write(new TextEncoder().encode(encodeBidderRequest(lastId, about)))
     },

@@ -1,6 +1,6 @@
 // Maps refusals from the state machine and the chunk store to errors of the local API.
 
-import type { Answer } from '../../protocol/machine/model/effects.ts'
+import type { MachineResponse } from '../../protocol/machine/model/effects.ts'
 import type { RequestRefusal } from '../../protocol/rules/jobs/request.ts'
 import { refused, type ApiReason, type ApiRefused } from '../http/refusal.ts'
 import { codeOf, messageOf } from '../system/failure.ts'
@@ -33,7 +33,7 @@ export const requestReasons: Readonly<Record<RequestRefusal['reason'], ApiReason
 }
 
 /** Converts an unexpected response of the state machine to an API error. */
-export function refusalOf(response: Answer): ApiRefused {
+export function refusalOf(response: MachineResponse): ApiRefused {
   if (response.kind === 'refused')
     return refused(reasons[response.code] ?? 'conflict', response.detail)
   return refused('internal', 'unexpected response from the state machine')

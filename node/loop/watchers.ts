@@ -2,19 +2,19 @@
 // watchers of a job. Both happen through effects, so the change is already durable.
 
 import type { JobId } from '../../protocol/base/ids.ts'
-import type { Answer } from '../../protocol/machine/model/effects.ts'
+import type { MachineResponse } from '../../protocol/machine/model/effects.ts'
 import type { JobEvent } from '../http/api/jobs.ts'
 import { clock } from '../system/clock.ts'
 
 export interface Watchers {
   /** Assigns a request ID, passes it to `push`, and resolves with the response. */
-  request(push: (request: string) => void): Promise<Answer>
+  request(push: (request: string) => void): Promise<MachineResponse>
   /**
    * Sends a request that issues a public statement, and retries while the daemon has only just
    * started [DELIVER-8].
    */
-  requestIssue(push: (request: string) => void): Promise<Answer>
-  respond(request: string, response: Answer): void
+  requestIssue(push: (request: string) => void): Promise<MachineResponse>
+  respond(request: string, response: MachineResponse): void
   changed(job: JobId): void
   /** Publishes an event that changes no record, such as transfer progress. */
   publish(job: JobId, event: JobEvent): void
@@ -38,7 +38,7 @@ const retryMs = 500
 const latestMax = 256
 
 export function openWatchers(): Watchers {
-  const pending = new Map<string, (response: Answer) => void>()
+  const pending = new Map<string, (response: MachineResponse) => void>()
   const watching = new Map<JobId, Set<(event?: JobEvent) => void>>()
   const waiting = new Set<() => void>()
   let next = 1
@@ -48,7 +48,7 @@ export function openWatchers(): Watchers {
   let evictedUpTo = 0
   const request: Watchers['request'] = (push) => {
     const request = `r${next++}`
-    return new Promise<Answer>((resolve) => {
+    return new Promise<MachineResponse>((resolve) => {
       pending.set(request, resolve)
       push(request)
     })

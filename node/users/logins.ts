@@ -43,7 +43,7 @@ export interface LoginParts extends Pick<ConsoleConfig, 'url' | 'staySeconds' | 
   readonly site: SiteName
   readonly loop: Loop
   readonly watchers: Watchers
-  readonly people: Users
+  readonly users: Users
   /** Replaces the system clock in tests. */
   readonly clock?: Pick<typeof systemClock, 'now'>
 }
@@ -83,7 +83,7 @@ export function openLogins({
   site,
   loop,
   watchers,
-  people,
+  users,
   url,
   staySeconds,
   others,
@@ -191,10 +191,10 @@ export function openLogins({
           'access to admin.sock is required to log in as an administrator or to invite an auditor',
         )
       }
-      const unproven = people.checkProven(key, user)
+      const unproven = users.checkProven(key, user)
       if (unproven && !isAdmin) return unproven
       // A caller on the admin socket is the administrator, who may bind a key without proof.
-      const bound = unproven ? await people.bind(user, key) : ok(undefined)
+      const bound = unproven ? await users.bind(user, key) : ok(undefined)
       if (!bound.ok) return bound
       evictExpired(codes, now)
       if (codes.size >= codesMax)

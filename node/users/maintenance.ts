@@ -16,12 +16,12 @@ export interface UserMaintenance {
 }
 
 export function openUserMaintenance({
-  people,
+  users,
   chunks,
   directory,
   logger,
 }: {
-  readonly people: Users
+  readonly users: Users
   readonly chunks: ChunkStore
   readonly directory: string
   readonly logger: Logger
@@ -29,9 +29,9 @@ export function openUserMaintenance({
   let isStopped = false
   let reported = ''
   const round = async (): Promise<void> => {
-    const jobs = await people.recheckMembers()
+    const jobs = await users.recheckMembers()
     if (jobs.length > 0) logger.info('jobs were held because their owners left a project', { jobs })
-    const left = people.removeStrayFiles()
+    const left = users.removeStrayFiles()
     if (left.length > 0 && left.join() !== reported) {
       logger.warn('people/ contains non-empty directories; remove them as root', { left })
     }

@@ -81,13 +81,13 @@ export function openHistory(log: SiteName): History {
     take({ index, sid, statement }) {
       if (statement.kind === 'federation') return []
       const { kind, from: by, at } = statement
-      const said: StatementRef = { index, sid, kind, by, at }
+      const ref: StatementRef = { index, sid, kind, by, at }
       if (statement.kind === 'grant') authorities.set(sid, by)
       if (statement.kind === 'evidence') {
         const { accused, epoch, proof } = statement
-        return [{ kind: 'accused', said, accused, epoch, proof }]
+        return [{ kind: 'accused', said: ref, accused, epoch, proof }]
       }
-      return isBetweenSites(statement) ? replayPairStatement(accounts, statement, said) : []
+      return isBetweenSites(statement) ? replayPairStatement(accounts, statement, ref) : []
     },
     openHolds: () => [...accounts.holds.values()],
     authorityOf: (grant) => authorities.get(grant),
@@ -105,7 +105,7 @@ function isBetweenSites(statement: Statement): statement is PairStatement {
 function replayPairStatement(
   accounts: Accounts,
   statement: PairStatement,
-  said: StatementRef,
+  ref: StatementRef,
 ): HistoryEvent[] {
   accounts.newest.set(directionKey(statement.from, statement.to), statement.at)
   switch (statement.kind) {
@@ -113,29 +113,29 @@ function replayPairStatement(
       accounts.limits.set(directionKey(statement.from, statement.to), statement.limit)
       return []
     case 'contract':
-      if (statement.side === 'offer') offerTerms(accounts, statement, said)
+      if (statement.side === 'offer') offerTerms(accounts, statement, ref)
       return []
     case 'hold':
-      return requestHold(accounts, statement, said)
+      return requestHold(accounts, statement, ref)
     case 'held':
       return update(accounts, statement.hold, (hold) => ({
         ...hold,
         state: 'held',
-        heldEpochMs: said.at,
+        heldEpochMs: ref.at,
       }))
     case 'declined':
     case 'void':
-      return abandonHold(accounts, statement, said)
+      return abandonHold(accounts, statement, ref)
     case 'usage':
-      return claim(accounts, statement, said)
+      return claim(accounts, statement, ref)
     case 'accept':
-      return accept(accounts, statement, said)
+      return accept(accounts, statement, ref)
     case 'dispute':
-      return dispute(accounts, statement, said)
+      return dispute(accounts, statement, ref)
     case 'resolve':
-      return resolve(accounts, statement, said)
+      return resolve(accounts, statement, ref)
     case 'settle':
-      return settle(accounts, statement, said)
+      return settle(accounts, statement, ref)
     default:
       return []
   }
@@ -168,13 +168,13 @@ function update(
 function requestHold(
   accounts: Accounts,
   request: StatementOf<'hold'>,
-  said: StatementRef,
+  ref: StatementRef,
 ): HistoryEvent[] {
   const terms = accounts.terms.get(directionKey(request.from, request.to))?.get(request.contract)
   if (!terms) return []
-  accounts.holds.set(said.sid, {
-    sid: said.sid,
-    asked: said,
+  accounts.holds.set(ref.sid, {
+    sid: ref.sid,
+    asked: ref,
     contract: request.contract,
     terms,
     home: request.from,
@@ -200,22 +200,18 @@ function requestHold(
 function abandonHold(
   accounts: Accounts,
   { kind, hold: sid }: StatementOf<'declined' | 'void'>,
-  said: StatementRef,
+  ref: StatementRef,
 ): HistoryEvent[] {
   const hold = accounts.holds.get(sid)
   accounts.holds.delete(sid)
-  return hold ? [{ kind: 'ended', said, hold: { ...hold, state: kind } }] : []
+  return hold ? [{ kind: 'ended', said: ref, hold: { ...hold, state: kind } }] : []
 }
 
-function claim(
-  accounts: Accounts,
-  usage: StatementOf<'usage'>,
-  said: StatementRef,
-): HistoryEvent[] {
+function claim(accounts: Accounts, usage: StatementOf<'usage'>, ref: StatementRef): HistoryEvent[] {
   const hold = accounts.holds.get(usage.hold)
   if (!hold) return []
   const { amount, final, tasks, core_s, gib_s } = usage
-  const newClaim: Claim = { said, amount, final, usage: { tasks, core_s, gib_s } }
+  const newClaim: Claim = { said: ref, amount, final, usage: { tasks, core_s, gib_s } }
   const claims = [...hold.claims, newClaim]
   if (final === 0) {
     accounts.holds.set(hold.sid, { ...hold, claims })
@@ -228,8 +224,8 @@ function claim(
     return [event]
   }
   // The entire amount is already accepted, so no response from the home is needed.
-  const answered = { ...claimed, answeredEpochMs: hold.answeredEpochMs ?? said.at }
-  return [event, ...move(accounts, answered, said, newClaim)]
+  const answered = { ...claimed, answeredEpochMs: hold.answeredEpochMs ?? ref.at }
+  return [event, ...move(accounts, answered, ref, newClaim)]
 }
 
 function accept(
@@ -323,7 +319,7 @@ function limitRequested(
 function move(
   accounts: Accounts,
   hold: HoldHistory,
-  said: StatementRef,
+  ref: StatementRef,
   cited: Claim,
 ): HistoryEvent[] {
   const accepted = larger(hold.accepted, larger(hold.acceptedByHome, hold.ruled?.amount ?? 0n))
@@ -334,10 +330,10 @@ function move(
   if (moved > 0n) {
     next = { ...next, billed: atLeast(hold.billed, cited.usage) }
     const used = minus(next.billed, hold.billed)
-    events.push({ kind: 'accepted', said, hold: next, claim: cited, moved, used })
+    events.push({ kind: 'accepted', said: ref, hold: next, claim: cited, moved, used })
     if (hold.grant === '') add(accounts.accepted, directionKey(hold.host, hold.home), moved)
   }
-  if (isDone && hold.state !== 'done') events.push({ kind: 'ended', said, hold: next })
+  if (isDone && hold.state !== 'done') events.push({ kind: 'ended', said: ref, hold: next })
   // Retain a hold that ended below its claim: a concurrent statement may still raise it.
   if (isDone && accepted >= (hold.final?.amount ?? 0n)) accounts.holds.delete(hold.sid)
   else accounts.holds.set(hold.sid, next)

@@ -62,26 +62,26 @@ export function countsAs(how: OutcomeKind): Counts {
 /** Returns the outcomes that a history event implies for the home and the host. */
 export function outcomesOf(log: SiteName, event: HistoryEvent): HoldOutcome[] {
   if (event.kind !== 'ended' || event.hold.home === event.hold.host) return []
-  const { hold, said } = event
+  const { hold, said: ref } = event
   switch (hold.state) {
     case 'asked':
     case 'held':
     case 'declined':
       return []
     case 'void':
-      return [outcomeOf(log, hold, said, { role: 'host', how: 'given_up' }, hold.amount)]
+      return [outcomeOf(log, hold, ref, { role: 'host', how: 'given_up' }, hold.amount)]
     case 'done':
-      return doneOutcomes(log, hold, said).filter(({ value }) => value > 0n)
+      return doneOutcomes(log, hold, ref).filter(({ value }) => value > 0n)
     default:
       return unreachable(hold.state)
   }
 }
 
-function doneOutcomes(log: SiteName, hold: HoldHistory, said: StatementRef): HoldOutcome[] {
+function doneOutcomes(log: SiteName, hold: HoldHistory, ref: StatementRef): HoldOutcome[] {
   const how = isInTime(hold) ? 'paid' : 'paid_late'
   const outcomes = [
-    outcomeOf(log, hold, said, { role: 'host', how: 'delivered' }, hold.accepted),
-    outcomeOf(log, hold, said, { role: 'home', how }, hold.acceptedByHome),
+    outcomeOf(log, hold, ref, { role: 'host', how: 'delivered' }, hold.accepted),
+    outcomeOf(log, hold, ref, { role: 'home', how }, hold.acceptedByHome),
   ]
   if (!hold.ruled || !hold.final) return outcomes
   const { amount, said: ruled } = hold.ruled
@@ -128,21 +128,21 @@ function isInTime(hold: HoldHistory): boolean {
 function outcomeOf(
   log: SiteName,
   hold: HoldHistory,
-  said: StatementRef,
+  ref: StatementRef,
   { role, how }: { readonly role: 'home' | 'host'; readonly how: OutcomeKind },
   value: bigint,
 ): HoldOutcome {
   const { home, host } = hold
   return {
     hold: hold.sid,
-    index: said.index,
-    sid: said.sid,
+    index: ref.index,
+    sid: ref.sid,
     log,
     site: role === 'home' ? home : host,
     counterparty: role === 'home' ? host : home,
     role,
     how,
     value: microcredits(value > 0n ? value : 0n),
-    endedEpochMs: said.at,
+    endedEpochMs: ref.at,
   }
 }

@@ -145,7 +145,7 @@ function finishReading(
   const isOverridden = ({ unless }: OverridableError): boolean =>
     unless.some((key) => key in overrides)
   const overridden = reading.open.filter(isOverridden)
-  const left = reading.open.filter((fault) => !isOverridden(fault))
+  const left = reading.open.filter((problem) => !isOverridden(problem))
   const faults = [...reading.faults, ...left, ...grid.faults]
   const ignored = overridden.map(({ line, option }): IgnoredDirective => ({
     line,

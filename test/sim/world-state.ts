@@ -2,7 +2,7 @@
 
 import type { LoopEvent } from '../../node/loop/loop.ts'
 import type { JobId, SiteName } from '../../protocol/base/ids.ts'
-import type { Answer } from '../../protocol/machine/model/effects.ts'
+import type { MachineResponse } from '../../protocol/machine/model/effects.ts'
 import type { SignedJob } from '../../protocol/rules/jobs/job.ts'
 import type { JobRequest } from '../../protocol/rules/jobs/request.ts'
 import type { Network } from './network.ts'
@@ -22,7 +22,7 @@ export interface SubmittedJob {
 export interface Asking {
   readonly times: number
   readonly ask: (request: string) => LoopEvent
-  readonly answered: (answer: Answer) => void
+  readonly answered: (answer: MachineResponse) => void
   /** Before each try, such as putting the inputs there again. */
   readonly before?: () => void
 }

@@ -4,7 +4,7 @@
 
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import { microcredits } from '../../protocol/base/units.ts'
-import type { Answer } from '../../protocol/machine/model/effects.ts'
+import type { MachineResponse } from '../../protocol/machine/model/effects.ts'
 import { encodeMessage } from '../../protocol/machine/model/messages.ts'
 import type { SignedJob } from '../../protocol/rules/jobs/job.ts'
 import { encodeJoinRequest } from '../../protocol/rules/ledger/membership.ts'
@@ -50,7 +50,7 @@ export function createWorld(profile: Profile, options: WorldOptions = {}): World
     overtaking: faults.overtaking,
   })
   const lines: string[] = []
-  const requests = new Map<string, (answer: Answer) => void>()
+  const requests = new Map<string, (answer: MachineResponse) => void>()
   const said = new Map<string, string>()
   const downs = random(profile.seed, 'downs')
   let [rolling, lineCount, commits, crashes, asked, messages] = [0, 0, 0, 0, 0, 0]

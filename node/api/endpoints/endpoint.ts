@@ -94,7 +94,7 @@ export function ofAllJobs<Params, T>(
 }
 
 function checkJobAccess(
-  { tables, people }: Services,
+  { tables, users }: Services,
   job: Job,
   reader: Reader,
   part: JobPart,
@@ -102,7 +102,7 @@ function checkJobAccess(
   if (reader === 'unrestricted' || maySee(tables, job.id, reader, 'control')) return undefined
   // On this refusal the command proves the owner's new key and retries the request.
   if (job.user === reader.user && !get(tables, 'keys', reader.key)) {
-    return people.checkProven(reader.key, reader.user)
+    return users.checkProven(reader.key, reader.user)
   }
   return maySee(tables, job.id, reader, part)
     ? undefined

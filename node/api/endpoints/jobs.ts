@@ -150,10 +150,10 @@ export const jobEndpoints = [
       project: stringParam,
     }),
     async (node, params, caller): Reply<readonly JobSummary[]> => {
-      const { tables, people } = node
+      const { tables, users } = node
       const reader = readerOf(node, caller)
       const jobs = listJobs(tables, params, ({ id }) => maySee(tables, id, reader, 'summary'))
-      return ok(people.withNearlySpent(jobs).map((job) => asSeen(tables, reader, job)))
+      return ok(users.withNearlySpent(jobs).map((job) => asSeen(tables, reader, job)))
     },
   ),
 
@@ -166,14 +166,14 @@ export const jobEndpoints = [
       ),
     }),
     ofJob(async (node, job, { tasks }, { reader }): Reply<JobDetail> => {
-      const { tables, people } = node
+      const { tables, users } = node
       const detail = asSeen(tables, reader, {
         ...jobDetail(tables, job, tasks),
         ...(!tasks && estimateCompletion(tables, job, clock.now())),
       })
       if (!maySee(tables, job.id, reader, 'contents')) return ok(publicDetail(detail))
       const isOwn = maySee(tables, job.id, reader, 'control')
-      return ok(await withFailures(node, { ...detail, ...(isOwn && people.nearlySpentFor(job)) }))
+      return ok(await withFailures(node, { ...detail, ...(isOwn && users.nearlySpentFor(job)) }))
     }, 'summary'),
   ),
 

@@ -15,7 +15,7 @@ import {
   siteName,
   text,
 } from '../../../protocol/base/shape.ts'
-import type { Answer } from '../../../protocol/machine/model/effects.ts'
+import type { MachineResponse } from '../../../protocol/machine/model/effects.ts'
 import {
   grantNamePattern,
   isStatementKind,
@@ -462,7 +462,7 @@ function statementArgs({
 }
 
 /** Extracts the sid from the response to a request that issues a statement. */
-function issuedSid(response: Answer): Outcome<{ readonly sid: Hash }, ApiRefusal> {
+function issuedSid(response: MachineResponse): Outcome<{ readonly sid: Hash }, ApiRefusal> {
   const sid = response.kind === 'done' ? parseHash(response.detail) : undefined
   return sid ? ok({ sid }) : refusalOf(response)
 }

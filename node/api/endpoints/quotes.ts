@@ -55,10 +55,10 @@ export const quoteEndpoints = [
     { socket: 'user', browser: 'user' },
     json(quoteRequest, 2 * jobNoteBytesMax),
     async (
-      { quotes, people },
+      { quotes, users },
       { job, wishes: constraints = {}, times, pieces },
     ): Reply<QuoteResponse> =>
-      (await people.checkMembership(job)) ?? quotes.request(job, constraints, times, pieces),
+      (await users.checkMembership(job)) ?? quotes.request(job, constraints, times, pieces),
   ),
 
   /** Returns a cached quote from the last ten minutes. */

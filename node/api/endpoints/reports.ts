@@ -109,8 +109,8 @@ export const reportEndpoints = [
     'GET /v1/view/money',
     { socket: 'none', browser: 'user' },
     noParams,
-    async ({ tables, people }, _, { viewer }): Reply<MoneyResponse> => {
-      const { allowances } = await people.account(viewer.user)
+    async ({ tables, users }, _, { viewer }): Reply<MoneyResponse> => {
+      const { allowances } = await users.account(viewer.user)
       const { user, key } = viewer
       return ok({
         user,

@@ -245,9 +245,9 @@ export const siteEndpoints = [
       log: () => ['reload'],
     },
     json(record({})),
-    async ({ reload, people }): Reply<ReloadResponse> => {
+    async ({ reload, users }): Reply<ReloadResponse> => {
       const done = reload()
-      if (done.ok) await people.recheckMembers()
+      if (done.ok) await users.recheckMembers()
       return done.ok ? done : refused('malformed', done.refusal.detail)
     },
   ),

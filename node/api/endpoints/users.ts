@@ -31,7 +31,7 @@ export const usersEndpoints = [
     'POST /v1/people/nonce',
     { socket: 'user', browser: 'none' },
     json(record({})),
-    async ({ people }): Reply<NonceResponse> => people.nonce(),
+    async ({ users }): Reply<NonceResponse> => users.nonce(),
   ),
 
   /** Completes the proof after the client has written the file. */
@@ -39,7 +39,7 @@ export const usersEndpoints = [
     'POST /v1/people',
     { socket: 'user', browser: 'none' },
     json(record({ nonce: hex({ bytes: 16 }) })),
-    async ({ people }, { nonce }): Reply<Done> => people.proveByLogin(nonce),
+    async ({ users }, { nonce }): Reply<Done> => users.proveByLogin(nonce),
   ),
 
   /** Returns the account of the logged-in user, including the user's other keys. */
@@ -47,8 +47,8 @@ export const usersEndpoints = [
     'GET /v1/view/account',
     { socket: 'none', browser: 'user' },
     noParams,
-    async ({ people }, _, { viewer }): Reply<AccountResponse> =>
-      ok(await people.account(viewer.user)),
+    async ({ users }, _, { viewer }): Reply<AccountResponse> =>
+      ok(await users.account(viewer.user)),
   ),
 
   /** Revokes a key on a request signed with the browser's own key. A browser cannot add keys. */
@@ -100,14 +100,14 @@ export const usersEndpoints = [
     'GET /v1/people',
     { socket: 'admin', browser: 'none' },
     query({ user: stringParam }),
-    async ({ people }, params): Reply<readonly UserRow[]> => ok(people.list(params.user)),
+    async ({ users }, params): Reply<readonly UserRow[]> => ok(users.list(params.user)),
   ),
 
   endpoint(
     'GET /v1/projects',
     { socket: 'admin', browser: 'none' },
     query({ name: stringParam }),
-    async ({ people }, { name }): Reply<readonly ProjectRow[]> => ok(people.projects(name)),
+    async ({ users }, { name }): Reply<readonly ProjectRow[]> => ok(users.projects(name)),
   ),
 
   /** `key` is a user key in hexadecimal or an SSH public key line. */
@@ -119,7 +119,7 @@ export const usersEndpoints = [
       log: ({ user, key }) => ['people', 'bind', user, key.slice(0, 40)],
     },
     json(record({ user, key: text({ bytesMax: 8_192 }) })),
-    async ({ people }, params): Reply<Done> => people.bind(params.user, params.key),
+    async ({ users }, params): Reply<Done> => users.bind(params.user, params.key),
   ),
 
   /** `cancel` = 1 also cancels the user's open jobs. */
@@ -131,8 +131,8 @@ export const usersEndpoints = [
       log: ({ user, cancel }) => ['people', 'forget', ...(cancel === 1 ? ['--cancel'] : []), user],
     },
     json(record({ user, cancel: optional(integer({ min: 0, max: 1 })) })),
-    async ({ people }, params): Reply<ForgetResponse> =>
-      people.remove(params.user, { cancels: params.cancel === 1 }),
+    async ({ users }, params): Reply<ForgetResponse> =>
+      users.remove(params.user, { cancels: params.cancel === 1 }),
   ),
 
   endpoint(

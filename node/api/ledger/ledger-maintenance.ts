@@ -6,7 +6,7 @@ import { parseHash, type SiteName } from '../../../protocol/base/ids.ts'
 import { append, emptyFrontier, inclusionProof, root } from '../../../protocol/base/merkle.ts'
 import { ok, type Outcome } from '../../../protocol/base/outcome.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
-import type { Answer } from '../../../protocol/machine/model/effects.ts'
+import type { MachineResponse } from '../../../protocol/machine/model/effects.ts'
 import {
   dayKey,
   digestKey,
@@ -141,7 +141,7 @@ export async function digestOf({ store, tables }: Services, day: number): Reply<
   })
 }
 
-function unexpectedResponse(response: Answer): ApiRefused {
+function unexpectedResponse(response: MachineResponse): ApiRefused {
   return refused(
     'conflict',
     response.kind === 'refused' ? response.detail : 'unexpected response from the daemon',

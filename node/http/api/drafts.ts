@@ -14,7 +14,7 @@ export interface DraftRow {
   readonly line: number
 }
 
-/** An error in a draft. `words` is the message. */ export interface DraftFault {
+/** An error in a draft. `words` is the message. */ export interface DraftError {
   readonly line: number
   readonly words: string
   /** Options outside the script that override the line. Setting any of them resolves the error. */
@@ -32,7 +32,7 @@ export interface DraftResponse {
   /** The scheduler whose directives the script uses. Absent if it has none. */
   readonly dialect?: Dialect
   /** Errors that prevent submission. `line` is 0 if an error concerns no particular line. */
-  readonly faults: readonly DraftFault[]
+  readonly faults: readonly DraftError[]
   /** Error messages for options outside the script, by option name. */
   readonly wrong: Readonly<Record<string, string>>
   readonly notes: readonly { readonly line: number; readonly words: string }[]

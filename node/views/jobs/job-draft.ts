@@ -41,7 +41,7 @@ import {
 } from '../../../protocol/scripts/script-warnings.ts'
 import { promptErrors, promptsOf } from '../../../protocol/scripts/site-templates.ts'
 import type {
-  DraftFault,
+  DraftError,
   DraftJob,
   DraftResponse,
   LocalTime as ParsedLocalTime,
@@ -70,13 +70,13 @@ interface DraftContext {
 }
 
 export function readDraft(draft: Draft, context: DraftContext): DraftResponse {
-  const { overrides: given, wrong: unparsed } = readOptions(draft)
+  const { overrides: given, errors: unparsed } = readOptions(draft)
   const asks = promptsOf(draft.script)
   const optionErrors = { ...promptErrors(asks, draft.options), ...unparsed }
   const requested = { overrides: given, ...(context.node && { node: context.node }) }
   const read = readDirectives(draft.script, requested)
   const directives = read.ok ? read.value : read.refusal.understood
-  const faults = read.ok ? [] : read.refusal.faults.map(draftFault)
+  const faults = read.ok ? [] : read.refusal.faults.map(draftError)
   if (!directives) return { rows: [], faults, wrong: optionErrors, notes: [], inputs: [], asks }
   const merged = overrideJobOptions(overrideJobOptions(context.site, directives.options), given)
   const options = { site: context.site, commandLine: given, merged }
@@ -121,7 +121,7 @@ const optionOf: Readonly<Partial<Record<keyof JobOptions, string>>> = {
   sites: 'sites',
 }
 
-function draftFault(fault: DirectiveError & Partial<OverridableError>): DraftFault {
+function draftError(fault: DirectiveError & Partial<OverridableError>): DraftError {
   const answers = (fault.unless ?? []).flatMap((key) => optionOf[key] ?? [])
   return {
     line: fault.line,
@@ -132,7 +132,7 @@ function draftFault(fault: DirectiveError & Partial<OverridableError>): DraftFau
 
 function readOptions({ options }: Draft): {
   readonly overrides: JobOptions
-  readonly wrong: Readonly<Record<string, string>>
+  readonly errors: Readonly<Record<string, string>>
 } {
   const found: JobOptions[] = []
   const optionErrors: Record<string, string> = {}
@@ -142,7 +142,7 @@ function readOptions({ options }: Draft): {
     else if (read.ok) found.push(read.value)
     else optionErrors[name] = read.refusal.detail
   }
-  return { overrides: joinJobOptions(found), wrong: optionErrors }
+  return { overrides: joinJobOptions(found), errors: optionErrors }
 }
 
 function jobOf(

@@ -29,7 +29,7 @@ export type LogStart =
       readonly book: LoadedLedger
       /** For each tile level, the partial tile in which the snapshot ends. */
       readonly open: readonly OpenTile[]
-      readonly faults: readonly StartFault[]
+      readonly faults: readonly StartError[]
     }
 
 export interface OpenTile {
@@ -37,7 +37,7 @@ export interface OpenTile {
   readonly hashes: readonly Uint8Array[]
 }
 
-export interface StartFault {
+export interface StartError {
   readonly rule: 'I1' | 'I10'
   readonly index: number | undefined
   readonly detail: string
@@ -115,7 +115,7 @@ async function snapshotStart(
     readonly signal: AbortSignal | undefined
   },
 ): Promise<LogStart> {
-  const faults: StartFault[] = []
+  const faults: StartError[] = []
   const fault = (rule: 'I1' | 'I10', at: number | undefined, detail: string): void =>
     void faults.push({ rule, index: at, detail })
   const loaded = loadLedger(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString())

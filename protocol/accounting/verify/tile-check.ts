@@ -7,7 +7,7 @@ import type { TreeNode } from '../../base/merkle.ts'
 import { decodeTile, tilePath, tileWidth } from '../../base/tiles.ts'
 import type { LogFiles } from './log-files.ts'
 
-export interface TileFault {
+export interface TileError {
   /** The entry whose hash differs; undefined above the lowest level. */
   readonly index: number | undefined
   readonly detail: string
@@ -17,7 +17,7 @@ export interface TileCheck {
   /** Adds a tree node. Nodes must be added in the order in which they are completed. */
   node(node: TreeNode): void
   /** Compares the full tiles; with `end`, also the partial ones. */
-  compare(at: { readonly end: boolean }): Promise<TileFault[]>
+  compare(at: { readonly end: boolean }): Promise<TileError[]>
 }
 
 const hashBytes = 32
@@ -38,7 +38,7 @@ export function openTileCheck(
       }
     },
     async compare({ end }) {
-      const faults: TileFault[] = []
+      const faults: TileError[] = []
       for (const [level, tile] of levels.entries()) {
         const width = tile.hashes.length
         if (width === 0 || (width < tileWidth && !end)) continue
@@ -63,7 +63,7 @@ async function compareTile(
     readonly index: number
     readonly hashes: readonly Uint8Array[]
   },
-): Promise<TileFault[]> {
+): Promise<TileError[]> {
   const width = hashes.length
   const path = tilePath({ level, index, width })
   const bytes = await files.read(path, width * hashBytes)

@@ -55,7 +55,7 @@ import {
   seekClosers,
 } from '../links/reach.ts'
 import { whyNoPublicStatements, whyNoUrgentStatements } from '../links/readiness.ts'
-import type { Answer } from '../model/effects.ts'
+import type { MachineResponse } from '../model/effects.ts'
 import type { EventOf } from '../model/events.ts'
 import type { MessageOf } from '../model/messages.ts'
 import type { MemberRecord } from '../model/tables.ts'
@@ -290,16 +290,20 @@ export function onInviteExpiry(turn: Turn, secretHash: string): void {
 
 export function onJoinRequested(turn: Turn, event: EventOf<'joinRequested'>): void {
   const read = readJoinRequest(event.encoded)
-  const joined: Answer = read.ok
+  const joined: MachineResponse = read.ok
     ? admit(turn, read.value)
     : { kind: 'refused', code: 'malformed', detail: read.refusal.detail }
   if (joined.kind === 'refused') count(turn, `join_${joined.code}`)
   answer(turn, event.request, joined)
 }
 
-function admit(turn: Turn, request: JoinRequest): Answer {
+function admit(turn: Turn, request: JoinRequest): MachineResponse {
   const { view, self, now } = turn
-  const refused = (code: string, detail: string): Answer => ({ kind: 'refused', code, detail })
+  const refused = (code: string, detail: string): MachineResponse => ({
+    kind: 'refused',
+    code,
+    detail,
+  })
   if (isQuarantined(turn)) {
     const detail = `${self.site} is recovering its ledger; try again later, or join through another member`
     return refused('busy', detail)

@@ -184,12 +184,12 @@ export type Effect =
     }
   /** Delete the inputs of a job that has ended, or all files of a job that was purged. */
   | { readonly kind: 'releaseInputs'; readonly job: JobId }
-  | { readonly kind: 'answer'; readonly request: string; readonly answer: Answer }
+  | { readonly kind: 'answer'; readonly request: string; readonly answer: MachineResponse }
   /** Notify watchers of this job. */
   | { readonly kind: 'jobChanged'; readonly job: JobId }
 
 /** The response to a caller of the local API or to a joining site. */
-export type Answer =
+export type MachineResponse =
   | {
       readonly kind: 'submitted'
       readonly job: JobId

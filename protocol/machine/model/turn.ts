@@ -8,7 +8,7 @@
 import { smallest } from '../../base/earliest.ts'
 import { compareBytes, type JobId, type SiteName, type TrancheId } from '../../base/ids.ts'
 import type { Draft, Tables } from '../../base/tables.ts'
-import type { Answer, Effect } from './effects.ts'
+import type { MachineResponse, Effect } from './effects.ts'
 import type { Message } from './messages.ts'
 import type { CoreTables, Self } from './tables.ts'
 import type { TimerName } from './timer-names.ts'
@@ -77,7 +77,7 @@ export function count(turn: Pick<Turn, 'view'>, name: string): void {
 }
 
 /** Responds to the local API caller that is waiting for `request`. */
-export function answer(turn: Turn, request: string, response: Answer): void {
+export function answer(turn: Turn, request: string, response: MachineResponse): void {
   turn.effects.push({ kind: 'answer', request, answer: response })
 }
 

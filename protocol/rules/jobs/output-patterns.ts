@@ -35,8 +35,8 @@ export function parseOutputPatterns(
   for (const one of texts) {
     const directoryOnly = one.endsWith('/') && one !== '/'
     const path = directoryOnly ? one.slice(0, -1) : one
-    const fault = pathErrorOf(path)
-    if (fault) return refuse({ reason: 'bad_path', path: one, fault })
+    const problem = pathErrorOf(path)
+    if (problem) return refuse({ reason: 'bad_path', path: one, fault: problem })
     patterns.push({ text: one, names: path.split('/'), directoryOnly })
   }
   return ok(patterns)

@@ -110,7 +110,7 @@ t('a browser can change what the command line can change, and send its signals',
     ),
     () => assert.fail('the site is not asked'),
   )
-  assert.equal(none.wrong, {})
+  assert.equal(none.error, {})
   const shape = shaped(changeShape, none.change)
   assert.ok(shape.ok && shape.value.deadline_ms === 0 && shape.value.after?.length === 0)
 
@@ -123,7 +123,7 @@ t('a browser can change what the command line can change, and send its signals',
   assert.equal(asked, [{ begin: '16:00', after: 'afterok:3f' }])
   assert.equal(read, {
     change: { budget: '2500000', begin_ms: 5, after: [], after_any: 0 },
-    wrong: { walltime: 'expected a duration such as 90m or 1:30:00' },
+    error: { walltime: 'expected a duration such as 90m or 1:30:00' },
   })
 })
 

@@ -47,8 +47,8 @@ function asks(order: LedgerAction | undefined): unknown {
       typeof kind === 'string' ? value : kind[0]![0],
     ]),
   )
-  const { given, wrong } = readFields(order!.fields, typed)
-  assert.equal(wrong, undefined)
+  const { given, error } = readFields(order!.fields, typed)
+  assert.equal(error, undefined)
   const body = order!.body(given)
   const read = shaped(draftShape, body)
   assert.ok(read.ok, JSON.stringify(body))
@@ -101,9 +101,9 @@ t('an account is settled by whom owes, and a debt can be forgiven', () => {
     ],
   )
   const { fields } = accountActions(pair)[0]!
-  assert.match(readFields(fields, { payer: 'us', amount: '1,5' }).wrong!, /such as 100 or 0.5/)
+  assert.match(readFields(fields, { payer: 'us', amount: '1,5' }).error!, /such as 100 or 0.5/)
   assert.match(
-    readFields(fields, { payer: 'us', amount: '1', reference: ' ' }).wrong!,
+    readFields(fields, { payer: 'us', amount: '1', reference: ' ' }).error!,
     /unique payment reference/,
   )
 })

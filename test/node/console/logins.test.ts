@@ -56,7 +56,7 @@ function open(now = clock.now): { readonly logins: Logins; readonly keys: Map<st
     others: 'none',
     watchers,
     loop,
-    people,
+    users: people,
     clock: { now },
   }
   return { logins: openLogins(parts as unknown as LoginParts), keys }

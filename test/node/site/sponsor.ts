@@ -12,7 +12,7 @@ import { toHex } from '../../../protocol/base/crypto.ts'
 import type { FederationId, SiteName } from '../../../protocol/base/ids.ts'
 import { applyWrites, type Tables } from '../../../protocol/base/tables.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
-import type { Answer } from '../../../protocol/machine/model/effects.ts'
+import type { MachineResponse } from '../../../protocol/machine/model/effects.ts'
 import type { Event } from '../../../protocol/machine/model/events.ts'
 import { coldTables, type Self } from '../../../protocol/machine/model/tables.ts'
 import { step } from '../../../protocol/machine/step.ts'
@@ -48,7 +48,7 @@ export async function startSponsor(ctx: Context, name: string): Promise<Sponsor>
   const tables = await store.loadAll()
   await store.close()
   const self = selfOf(site, federation, keys.statement)
-  const happen = (event: Record<string, unknown>): Answer | undefined => {
+  const happen = (event: Record<string, unknown>): MachineResponse | undefined => {
     const stepped = step(self, tables, { at: clock.now(), request: 'r', ...event } as Event)
     applyWrites(tables, stepped.writes, coldTables)
     for (const effect of stepped.effects) if (effect.kind === 'answer') return effect.answer

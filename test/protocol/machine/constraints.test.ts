@@ -2,7 +2,7 @@
 
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
-import type { Answer, Effect } from '../../../protocol/machine/model/effects.ts'
+import type { MachineResponse, Effect } from '../../../protocol/machine/model/effects.ts'
 import { auctionKey } from '../../../protocol/machine/model/tables.ts'
 import type { SignedJob } from '../../../protocol/rules/jobs/job.ts'
 import type { JobChange, JobRequest } from '../../../protocol/rules/jobs/request.ts'
@@ -49,7 +49,7 @@ const away = (change: Parameters<typeof jobWith>[0] = {}): SignedJob =>
     ...change,
   })
 
-function submit(world: World, home: Site, job: SignedJob, change: JobChange): Answer {
+function submit(world: World, home: Site, job: SignedJob, change: JobChange): MachineResponse {
   const effects = happen(world, home, {
     kind: 'jobSubmitted',
     request: 'r',

@@ -4,7 +4,7 @@
 import type { SiteName, TrancheId } from '../../../protocol/base/ids.ts'
 import { formatRanges } from '../../../protocol/base/ranges.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
-import type { Answer, Effect } from '../../../protocol/machine/model/effects.ts'
+import type { MachineResponse, Effect } from '../../../protocol/machine/model/effects.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import { auctionKey, type Self } from '../../../protocol/machine/model/tables.ts'
 import type { SignedJob } from '../../../protocol/rules/jobs/job.ts'
@@ -60,13 +60,13 @@ function request(job: SignedJob, change: JobChange): JobRequest {
   }
 }
 
-function answerOf(effects: readonly Effect[]): Answer {
+function answerOf(effects: readonly Effect[]): MachineResponse {
   return effects.find(
     (effect): effect is Extract<Effect, { kind: 'answer' }> => effect.kind === 'answer',
   )!.answer
 }
 
-function submit(world: World, home: Site, job: SignedJob, change: JobChange): Answer {
+function submit(world: World, home: Site, job: SignedJob, change: JobChange): MachineResponse {
   const effects = happen(world, home, {
     kind: 'jobSubmitted',
     request: 'r',
@@ -221,7 +221,7 @@ t('a deadline can be given, moved and taken back later', () => {
   const [world, home, fast] = sites()
   const job = away({ hold: 1 })
   submit(world, home, job, {})
-  const alter = (change: JobChange): Answer => {
+  const alter = (change: JobChange): MachineResponse => {
     const effects = happen(world, home, {
       kind: 'verbRequested',
       request: 'r',

@@ -9,7 +9,7 @@ import {
   newParentOutputs,
   withParentOutputs,
 } from '../../../protocol/machine/home/inherited-inputs.ts'
-import type { Answer, Effect } from '../../../protocol/machine/model/effects.ts'
+import type { MachineResponse, Effect } from '../../../protocol/machine/model/effects.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import type { Message } from '../../../protocol/machine/model/messages.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
@@ -49,7 +49,7 @@ function request(change: Partial<JobRequest> & Pick<JobRequest, 'verb'>): JobReq
   }
 }
 
-function ask(world: World, home: Site, job: SignedJob, wish: JobRequest): Answer {
+function ask(world: World, home: Site, job: SignedJob, wish: JobRequest): MachineResponse {
   const effects = happen(world, home, {
     kind: 'verbRequested',
     request: 'r',
@@ -74,7 +74,7 @@ const away = (change: Parameters<typeof jobWith>[0] = {}): SignedJob =>
   })
 
 const jobOf = (home: Site, { id }: SignedJob): Job => view(home).get('jobs', id)!
-const detail = (answer: Answer): string =>
+const detail = (answer: MachineResponse): string =>
   answer.kind === 'done' || answer.kind === 'refused' ? answer.detail : ''
 
 function start(world: World, host: Site, tasks: readonly number[]): TrancheId {

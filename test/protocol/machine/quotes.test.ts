@@ -5,7 +5,7 @@ import { microcredits, type Microcredits } from '../../../protocol/base/units.ts
 import { quotesOpenMax } from '../../../protocol/machine/home/quotes.ts'
 import { dealings, reputationOf } from '../../../protocol/machine/home/reputation.ts'
 import type { ConstrainedJob } from '../../../protocol/machine/model/current-job.ts'
-import type { Answer } from '../../../protocol/machine/model/effects.ts'
+import type { MachineResponse } from '../../../protocol/machine/model/effects.ts'
 import type { Estimated, Quoted } from '../../../protocol/machine/model/quote-records.ts'
 import { volatileTables, type Self } from '../../../protocol/machine/model/tables.ts'
 import { parseHours } from '../../../protocol/rules/jobs/hours.ts'
@@ -57,7 +57,7 @@ function ask(world: World, home: Site, document: ConstrainedJob): void {
   happen(world, home, { kind: 'quoteRequested', request: `q${++asked}`, document })
 }
 
-function answersOf(home: Site): Answer[] {
+function answersOf(home: Site): MachineResponse[] {
   const told = home.effects.flatMap((effect) =>
     effect.kind === 'answer' && effect.request.startsWith('q') ? [effect.answer] : [],
   )

@@ -6,7 +6,7 @@ import type { LoopEvent } from '../../../node/loop/loop.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
-import type { Answer } from '../../../protocol/machine/model/effects.ts'
+import type { MachineResponse } from '../../../protocol/machine/model/effects.ts'
 import type { Message } from '../../../protocol/machine/model/messages.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { encodeJoinRequest } from '../../../protocol/rules/ledger/membership.ts'
@@ -84,7 +84,7 @@ export function runFederation(
   const profile = profileFor(workloads, options)
   const time = virtualTime(startEpochMs)
   const traffic = workloads.map((): Count => ({ messages: 0, bytes: 0 }))
-  const asked = new Map<string, (answer: Answer) => void>()
+  const asked = new Map<string, (answer: MachineResponse) => void>()
   const { isLong, seed } = options
   const others = workloads.length - 1
   const network = counted(
@@ -140,7 +140,7 @@ export function runFederation(
   return { ran, traffic, credits: machines.map(creditsOf) }
 }
 
-type Promised = (then: (answer: Answer) => void) => void
+type Promised = (then: (answer: MachineResponse) => void) => void
 type Ask = (machine: Machine, happening: (request: string) => LoopEvent) => Promised
 
 function profileFor(workloads: readonly Workload[], options: FederationOptions): Profile {

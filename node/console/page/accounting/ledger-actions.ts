@@ -173,19 +173,19 @@ export function accountActions({ site, balance, theyOweLimit }: Pair): readonly 
   ]
 }
 
-/** Validates and parses form values. `wrong` describes the first invalid field, if any. */
+/** Validates and parses form values. `error` describes the first invalid field, if any. */
 export function readFields(
   fields: readonly Field[],
   typed: FormValues,
-): { readonly given: FormValues; readonly wrong?: string } {
+): { readonly given: FormValues; readonly error?: string } {
   const given: Record<string, string> = {}
   for (const { name, label, kind } of fields) {
     const text = (typed[name] ?? '').trim()
     const amount = kind === 'credits' ? parseCredits(text) : undefined
     if (kind === 'credits' && amount === undefined) {
-      return { given, wrong: `${label}: expected credits such as 100 or 0.5` }
+      return { given, error: `${label}: expected credits such as 100 or 0.5` }
     }
-    if (text === '') return { given, wrong: `${label}: a value is required` }
+    if (text === '') return { given, error: `${label}: a value is required` }
     // A signed text must not be trimmed.
     given[name] = amount === undefined ? (kind === 'lines' ? typed[name]! : text) : String(amount)
   }

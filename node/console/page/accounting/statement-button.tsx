@@ -64,9 +64,9 @@ export function StatementButton({
     const typed = Object.fromEntries(
       fields.map(({ name }) => [name, (elements.namedItem(name) as HTMLInputElement).value]),
     )
-    const { given, wrong } = readFields(fields, typed)
-    if (wrong === undefined) during(draft(given))
-    else setError(new Refused('malformed', wrong))
+    const { given, error } = readFields(fields, typed)
+    if (error === undefined) during(draft(given))
+    else setError(new Refused('malformed', error))
   }
   const issue = async ({ body }: Preview): Promise<void> => {
     const { verb, ...rest } = body

@@ -25,7 +25,7 @@ export function AlterForm({
       changes.map(({ option }) => [option, (elements.namedItem(option) as HTMLInputElement).value]),
     )
     try {
-      const { change, wrong: errors } = await readChange(typed, parseOptions)
+      const { change, error: errors } = await readChange(typed, parseOptions)
       setErrors(errors)
       if (Object.keys(errors).length === 0 && Object.keys(change).length > 0) send(change)
     } catch (cause) {
@@ -41,7 +41,7 @@ export function AlterForm({
       </p>
       <div class="form">
         {changes.map((change) => (
-          <Input key={change.option} change={change} job={job} wrong={wrong[change.option]} />
+          <Input key={change.option} change={change} job={job} error={wrong[change.option]} />
         ))}
       </div>
       {wrong[''] && (
@@ -66,14 +66,14 @@ export function AlterForm({
 function Input({
   change: { option, label, now, choices, expected, example },
   job,
-  wrong,
+  error,
 }: {
   change: Change
   job: JobDetail
-  wrong: string | undefined
+  error: string | undefined
 }): Shown {
   const hint = now?.(job) || (example ?? expected)
-  const shared = { name: option, 'aria-invalid': wrong ? true : undefined }
+  const shared = { name: option, 'aria-invalid': error ? true : undefined }
   return (
     <label>
       <span>{label}</span>
@@ -87,9 +87,9 @@ function Input({
       ) : (
         <input placeholder={plain(hint)} {...shared} />
       )}
-      {wrong && (
+      {error && (
         <span class="refusal" role="alert">
-          {plain(wrong)}
+          {plain(error)}
         </span>
       )}
     </label>

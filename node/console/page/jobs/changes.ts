@@ -176,7 +176,7 @@ export const changes: readonly Change[] = [
 interface Read {
   readonly change: Members
   /** Error messages by option; '' for errors that belong to no option. */
-  readonly wrong: Readonly<Record<string, string>>
+  readonly error: Readonly<Record<string, string>>
 }
 
 /** @param understood has the daemon parse `submit` options, with times resolved to timestamps */
@@ -187,7 +187,7 @@ export async function readChange(
   ) => Promise<Pick<DraftResponse, 'wrong' | 'faults'> & { readonly fields?: Members }>,
 ): Promise<Read> {
   const change: Record<string, Value> = {}
-  const wrong: Record<string, string> = {}
+  const error: Record<string, string> = {}
   const unparsed: Record<string, string> = {}
   for (const { option, name, read, none, expected, example } of changes) {
     const text = (typed[option] ?? '').trim()
@@ -199,16 +199,16 @@ export async function readChange(
     else {
       const value = read(text)
       const suffix = example === undefined ? '' : ` such as ${example}`
-      if (value === undefined) wrong[option] = `expected ${expected}${suffix}`
+      if (value === undefined) error[option] = `expected ${expected}${suffix}`
       else change[name] = value
     }
   }
-  if (Object.keys(unparsed).length === 0) return { change, wrong }
+  if (Object.keys(unparsed).length === 0) return { change, error }
   const { wrong: refused, faults, fields = {} } = await parseOptions(unparsed)
   for (const { option, name } of changes) {
     if (option in unparsed && fields[name] !== undefined) change[name] = fields[name]
   }
   if ('after' in unparsed) change['after_any'] = fields['after_any'] ?? 0
   const [problem] = faults
-  return { change, wrong: { ...wrong, ...refused, ...(problem && { '': problem.words }) } }
+  return { change, error: { ...error, ...refused, ...(problem && { '': problem.words }) } }
 }

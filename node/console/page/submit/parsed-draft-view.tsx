@@ -1,7 +1,7 @@
 // Shows how the daemon parsed a script: its scheduler dialect, its resource request, and each
 // unsupported line with the option that replaces it.
 
-import type { DraftFault, DraftResponse } from '../../../http/api/drafts.ts'
+import type { DraftError, DraftResponse } from '../../../http/api/drafts.ts'
 import { plain } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { optionButtonLabel, ownFields } from './submit-options.tsx'
@@ -78,7 +78,7 @@ function Fixes({
   fault: { answers = [] },
   applyOption,
 }: {
-  fault: DraftFault
+  fault: DraftError
   applyOption: (option: string, value?: string) => void
 }): Shown {
   return (

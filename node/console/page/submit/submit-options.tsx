@@ -196,7 +196,7 @@ function fieldsOf(fields: readonly Field[], { options, draft, change }: Given): 
         key={field.option}
         field={field}
         value={options[field.option] ?? ''}
-        wrong={draft?.wrong[field.option]}
+        error={draft?.wrong[field.option]}
         row={draft?.rows.find(({ what }) => what === (field.what ?? field.option))}
         set={(value: string) => change({ options: { ...options, [field.option]: value } })}
       />
@@ -206,13 +206,13 @@ function fieldsOf(fields: readonly Field[], { options, draft, change }: Given): 
 function Input({
   field: { option, label, isList, choices, example },
   value,
-  wrong,
+  error,
   row,
   set,
 }: {
   field: Field
   value: string
-  wrong: string | undefined
+  error: string | undefined
   row: DraftRow | undefined
   set: (value: string) => void
 }): Shown {
@@ -220,7 +220,7 @@ function Input({
   const shared = {
     name: option,
     value: value,
-    'aria-invalid': wrong ? true : undefined,
+    'aria-invalid': error ? true : undefined,
     onInput: (event: Event) => set((event.target as HTMLInputElement).value),
     // Highlights a value set by the script, which is as effective as one typed here.
     class: row?.from === 'line' ? 'from-script' : undefined,
@@ -249,9 +249,9 @@ function Input({
       ) : (
         <input placeholder={now} {...shared} />
       )}
-      {wrong && (
+      {error && (
         <span class="refusal" role="alert">
-          {plain(wrong)}
+          {plain(error)}
         </span>
       )}
     </label>

@@ -6,7 +6,7 @@ import { openRows } from '../../../../node/views/site/open-items.ts'
 import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import type { Sid } from '../../../../protocol/base/ids.ts'
 import { microcredits } from '../../../../protocol/base/units.ts'
-import type { Answer } from '../../../../protocol/machine/model/effects.ts'
+import type { MachineResponse } from '../../../../protocol/machine/model/effects.ts'
 import type { Message } from '../../../../protocol/machine/model/messages.ts'
 import type { OperatorRequest } from '../../../../protocol/machine/model/operator-requests.ts'
 import type { Self } from '../../../../protocol/machine/model/tables.ts'
@@ -44,7 +44,7 @@ function three(change: Terms = {}): [World, Site, Site, Site] {
   return [world, home!, host!, third!]
 }
 
-function word(world: World, site: Site, said: OperatorRequest): Answer {
+function word(world: World, site: Site, said: OperatorRequest): MachineResponse {
   const effects = happen(world, site, { kind: 'operatorRequested', request: 'r', asked: said })
   carry(world)
   const answer = effects.find((effect) => effect.kind === 'answer')
