@@ -122,8 +122,9 @@ export const jobOptionTable: OptionTable = {
       value: 'PATH[=NAME]',
       help:
         "input for the job's directory (repeatable): a file or directory (append ,readonly to let " +
-        'tasks share it); an http(s) or s3 URL[,name=PATH][,sha256=HEX][,bytes=A-B]' +
-        "[,token=VARIABLE]; or a site's data set, data:NAME[/PATH]. {task} is replaced by the task number",
+        'tasks share it); an http(s) or s3 URL, optionally followed by ,name=PATH ,sha256=HEX ' +
+        ",bytes=A-B or ,token=VARIABLE; or a site's data set, data:NAME[/PATH]. {task} is " +
+        'replaced by the task number',
     },
     image: {
       kind: 'value',

@@ -150,6 +150,13 @@ export async function followTheRest(site: Terminal): Promise<void> {
   assert.match(await site.run('ada', `gridnode status --json $(${submit})`), /walltime\w*": 420/)
   await site.follow('Monitoring')
   assert.match(await site.follow('Prices and credit'), /night[^]*partners/)
+  await site.run('root', 'install -d -m 755 /db /db/genomes')
+  await site.follow('Images and remote data')
+  await site.run('gridnode', 'gridnode reload')
+  await eventually(
+    async () => /genomes.*2026\.09/.test(await site.quietly('ada', 'gridnode offers b.example')),
+    { what: 'b.example offers its data set' },
+  )
 }
 
 /** A command that runs the script at b.example and prints its output. */

@@ -66,7 +66,7 @@ export const requirementAttributes: Readonly<Record<string, AttributeKind>> = {
   cpu_model: { kind: 'text', help: 'CPU model' },
   interconnect: { kind: 'text', help: 'network between nodes, such as infiniband' },
   software: { kind: 'texts', help: 'versions: software["gcc"] >= "12.2"' },
-  datasets: { kind: 'texts', help: 'data set versions: datasets["genomes"] >= "2026"' },
+  datasets: { kind: 'texts', help: 'versions: datasets["genomes"] >= "2026"' },
   kernel: { kind: 'text', help: 'kernel version: kernel >= "5.10"' },
   gridnode_version: { kind: 'text', help: 'daemon version: gridnode_version >= "0.2"' },
   gpu_model: { kind: 'text', help: 'GPU model: gpu_model == "a100"' },

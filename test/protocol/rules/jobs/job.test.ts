@@ -100,6 +100,15 @@ t('each job has an id of its own by its nonce', () => {
   assert.notEqual(jobIdOf(other.sid), jobIdOf(signJob(good, owner).sid))
 })
 
+const data = {
+  list: 'ab'.repeat(32),
+  common_bytes: 0,
+  task_bytes_max: 0,
+  source_bytes: 0,
+  origins: [],
+  datasets: [],
+}
+
 /** For each field values that are just within its bounds, and such as are not. */
 const bounds: {
   readonly [K in keyof JobDocument]: readonly [fit: readonly unknown[], wrong: readonly unknown[]]
@@ -205,6 +214,14 @@ const bounds: {
     [1, 65_536],
     [0, 65_537, '1'],
   ],
+  data: [
+    [data, { ...data, out_to: { url: 'https://store.example/out/' } }],
+    [
+      {},
+      { ...data, origins: many(17, () => 'https://store.example') },
+      { ...data, out_to: { url: 'https://store.example/out/?key=secret' } },
+    ],
+  ],
   chunks: [
     // Its sums are those of the job.
     [[{ nodes: 1, cores: 1, memory_mib: 64, gpus: 0 }]],
@@ -290,6 +307,7 @@ const free = new Set([
   'allocation',
   'gpus',
   'chunks',
+  'data',
   'licences',
   'rank',
   'after',
