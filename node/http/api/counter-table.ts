@@ -48,7 +48,7 @@ export const counterGroups: readonly CounterGroup[] = [
       documents_wrong_inputs: "inputs not authorized by the job's owner",
       documents_too_many: 'jobs returned because their home has too many at this site',
       'submissions_refused_…': 'tasks rejected by the scheduler (permanent, temporary, config)',
-      sources_failed: 'tranches returned because a remote input or an image could not be fetched',
+      sources_failed: 'tranches returned for a failed source or image',
       staging_failed: 'inputs that could not be fetched',
       collect_failed: 'results that could not be read after the task finished',
       orders_failed: 'control commands to which the scheduler did not respond',
