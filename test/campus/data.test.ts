@@ -7,6 +7,7 @@ import { createHash } from 'node:crypto'
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { assert, eventually, suite } from '../harness.ts'
+import { transcribe } from '../manual/terminal.ts'
 import { startFileServer, type FileServer } from '../real/data/file-server.ts'
 import { busyboxRoot, startRegistry } from '../real/data/registry.ts'
 import { startS3, type S3Server } from '../real/data/s3-server.ts'
@@ -75,6 +76,7 @@ t('an array runs in an image, reads its data in place and uploads its outputs', 
     "--in data:genomes/hg38=index --each 's3://lab/run7/*.fq' --out '*.bam' " +
     '--out-to s3://lab/aligned/ align.sh'
   const { code, out, err } = await ada.attempt(command, { cwd: 'work', env })
+  transcribe(`ada@embedded$ ${command}\n${err}${out}`)
   assert.equal(code, 0, err + out + campus.site('slurm').log().slice(-3_000))
   assert.match(err + out, /bio\/bwa:0\.7 is sha256:/)
   const job = /job ([0-9a-f]{12}) submitted/.exec(out)![1]!
@@ -87,7 +89,9 @@ t('an array runs in an image, reads its data in place and uploads its outputs', 
     const [, uid] = /^aligned \S+\.fq as uid (\d+) at slurm\.example\n$/.exec(log) ?? []
     assert.match(accounts, `:x:${uid}:`, log)
   }
-  assert.match(await ada.run(`gridnode why ${job}`), /embedded\.example/)
+  const why = await ada.run(`gridnode why ${job}`)
+  transcribe(`ada@embedded$ gridnode why ${job}\n${why}`)
+  assert.match(why, /embedded\.example .*ability/)
 
   const found = await campus
     .site('slurm')
