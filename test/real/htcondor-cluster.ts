@@ -113,6 +113,13 @@ export async function startHtcondor(
       unless,
     })
   }
+  const startNegotiator = async (): Promise<void> => {
+    const unless = exitOf(start('negotiator'))
+    await eventually(
+      async () => (await list('condor_status', '-negotiator', '-af', 'Name')).length > 0,
+      { unless },
+    )
+  }
   const clear = async (): Promise<void> => {
     if (!ends.has('schedd')) await startSchedd()
     await command(['condor_rm', '-all']).catch(() => {})
@@ -128,8 +135,7 @@ export async function startHtcondor(
   }
   try {
     start('collector', '-p', String(port))
-    start('negotiator')
-    await Promise.all([startStartd(), startSchedd()])
+    await Promise.all([startNegotiator(), startStartd(), startSchedd()])
   } catch (cause) {
     const path = join(directory, 'log/SchedLog')
     const log = existsSync(path) ? readFileSync(path, 'utf8').slice(-2_000) : '(no log)'
@@ -182,6 +188,8 @@ function configurationOf(
     // As fast as it goes: it comes with a minute for most of these.
     'NEGOTIATOR_INTERVAL = 1',
     'NEGOTIATOR_MIN_INTERVAL = 1',
+    // The first advertisement is lost if the collector is not listening yet.
+    'NEGOTIATOR_UPDATE_INTERVAL = 5',
     'NEGOTIATOR_CYCLE_DELAY = 1',
     'SCHEDD_INTERVAL = 1',
     'PERIODIC_EXPR_INTERVAL = 1',
