@@ -101,7 +101,7 @@ async function claim(context: Context, site: string, ssh: string | undefined): P
     site,
     verb: 'claim',
     job: '',
-    wish: params,
+    params,
   })
   return show(context, response, true)
 }

@@ -136,7 +136,7 @@ async function exchangeStreams(
     const args = { offset: at }
     return requestFromTask<ExecResponse>(context, home, {
       verb: 'exec',
-      wish: { exec: request },
+      params: { exec: request },
       args,
     })
   }

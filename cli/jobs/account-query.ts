@@ -14,6 +14,6 @@ export function requestAccount(
     site,
     verb: 'account',
     job: '',
-    ...(params && { wish: params }),
+    ...(params && { params }),
   })
 }

@@ -87,7 +87,7 @@ export async function runControl(
   }
   for (const word of selected) {
     try {
-      results.push(await requestOne(context, { verb, word, wish: params, untilMs }))
+      results.push(await requestOne(context, { verb, word, params, untilMs }))
       if (!json) await terminal.out.write(resultText(context, results.at(-1)!))
     } catch (error) {
       if (!(error instanceof CommandFailure) || error.exitCode !== exitCodes.failed) throw error
@@ -106,13 +106,13 @@ export async function runControl(
 interface ControlRequest {
   readonly verb: JobRequest['verb']
   readonly word: string
-  readonly wish: RequestParams
+  readonly params: RequestParams
   readonly untilMs: number
 }
 
 async function requestOne(
   context: Context,
-  { verb, word, wish: params, untilMs }: ControlRequest,
+  { verb, word, params, untilMs }: ControlRequest,
 ): Promise<ControlResult> {
   const isOperator = context.args.flag('operator')
   const home = await homeOf(context, word, isOperator)

@@ -110,7 +110,7 @@ interface HomeRequest {
   readonly site: string
   readonly verb: JobRequest['verb']
   readonly job: string
-  readonly wish?: RequestParams
+  readonly params?: RequestParams
   readonly args?: AskArgs
   readonly nonce?: string
   readonly isOperator?: boolean
@@ -132,7 +132,7 @@ async function sendSigned(context: Context, request: HomeRequest): Promise<AskRe
       via: via as SiteName,
       at: context.terminal.nowEpochMs(),
       nonce: request.nonce ?? freshNonce(),
-      ...request.wish,
+      ...request.params,
       ...(request.isOperator && { operator: 1 }),
     },
     signer,
@@ -166,7 +166,7 @@ export async function requestControl(
 ): Promise<VerbResponse> {
   const { verb, nonce, isOperator, ...rest } = params
   const { job, site } = home
-  return requestValue<VerbResponse>(context, { site, verb, job, nonce, isOperator, wish: rest })
+  return requestValue<VerbResponse>(context, { site, verb, job, nonce, isOperator, params: rest })
 }
 
 /** Sends a request to a running task, to read its files or run a process in its environment. */
@@ -175,7 +175,7 @@ export async function requestFromTask<T>(
   home: Pick<JobHome, 'job' | 'site'>,
   request: {
     readonly verb: 'peek' | 'exec'
-    readonly wish?: RequestParams
+    readonly params?: RequestParams
     readonly args: AskArgs
   },
 ): Promise<T> {
@@ -211,7 +211,7 @@ function remoteJob(
     more: Partial<HomeRequest> = {},
   ): Promise<T> => requestValue<T>(context, { ...at, verb, ...more })
   return {
-    status: (tasks) => query('status', tasks === undefined ? {} : { wish: { tasks } }),
+    status: (tasks) => query('status', tasks === undefined ? {} : { params: { tasks } }),
     why: () => query('why'),
     results: (directories) => query('fetch', directories ? { args: { directories: 1 } } : {}),
     resultFile: (path, signal) =>

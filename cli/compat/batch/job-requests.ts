@@ -39,7 +39,7 @@ export async function sendJobRequest(
 
 export interface ControlRequest {
   readonly verb: JobRequest['verb']
-  readonly wish?: RequestParams
+  readonly params?: RequestParams
   /** Formats the message for an unknown job id. `unknownCode` is the exit code in that case. */
   unknown(text: string): string
   readonly unknownCode: number
@@ -62,7 +62,7 @@ export async function sendToEachJob(
     const named = readId(text)
     try {
       if (!named) throw new CommandFailure(1, 'not_found', '')
-      await sendJobRequest(context, named, request.verb, request.wish)
+      await sendJobRequest(context, named, request.verb, request.params)
       if (request.done) await out.write(`${request.done(text)}\n`)
     } catch (error) {
       if (!(error instanceof CommandFailure) || error.code === 'unreachable') throw error

@@ -412,7 +412,7 @@ export async function qalter(context: Context, args: readonly string[]): Promise
   let worst = 0
   if (Object.keys(change).length > 0) {
     const request = controlRequest('qalter', 'alter', (id) => `modified job ${id}`)
-    worst = await sendToEachJob(context, ids, { ...request, wish: { change } })
+    worst = await sendToEachJob(context, ids, { ...request, params: { change } })
   }
   if (options.hold === undefined) return worst
   const verb = options.hold ? 'hold' : 'release'

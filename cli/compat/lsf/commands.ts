@@ -117,7 +117,7 @@ export async function bkill(context: Context, args: readonly string[]): Promise<
     return sendToEachJob(context, ids, controlRequest('bkill', 'cancel', 'terminated'))
   }
   const request = controlRequest('bkill', 'signal', 'signaled')
-  return sendToEachJob(context, ids, { ...request, wish: { signal: signalOf('bkill', name) } })
+  return sendToEachJob(context, ids, { ...request, params: { signal: signalOf('bkill', name) } })
 }
 
 /**

@@ -23,7 +23,7 @@ function controlRequest(
   return {
     command,
     verb,
-    ...(constraint && { wish: constraint }),
+    ...(constraint && { params: constraint }),
     unknownCode: unknownJobCode,
     unknown: (text) => `${command}: Unknown Job Id ${error}${text}`,
   }

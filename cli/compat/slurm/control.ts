@@ -91,7 +91,7 @@ export async function scancel(context: Context, args: readonly string[]): Promis
   const request: ControlRequest = {
     ...(signal === undefined || signal === 'KILL' || signal === '9'
       ? { verb: 'cancel' }
-      : { verb: 'signal', wish: { signal: signalOf('scancel', signal) } }),
+      : { verb: 'signal', params: { signal: signalOf('scancel', signal) } }),
     command: 'scancel: error',
     quiet: parsed.has('quiet'),
     unknownCode: 1,
