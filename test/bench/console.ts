@@ -24,8 +24,8 @@ import {
   openPages,
   questionsOf,
 } from './console-pages.ts'
+import { benchContext } from './context.ts'
 import { median, type Figure } from './results.ts'
-import { benchContext } from './submit.ts'
 
 const [jobs, tasks, pages, tabs, rounds] = [10_000, 100_000, 20, 8, 3]
 /** Of the arrays that run while pages are open: long enough for each page to have its turn. */

@@ -9,8 +9,8 @@ import { ended, openFederation } from '../e2e/federation.ts'
 import { assert } from '../harness.ts'
 import { busyboxRoot, startRegistry } from '../real/data/registry.ts'
 import { programPath, runProgram } from '../real/data/service.ts'
+import { benchContext } from './context.ts'
 import { paired, seconds, timeFigure, type Figure } from './results.ts'
-import { benchContext } from './submit.ts'
 
 const rounds = 3
 const tasks = 200

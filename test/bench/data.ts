@@ -8,8 +8,8 @@ import { gridnodeAs } from '../e2e/command.ts'
 import { ended, openFederation } from '../e2e/federation.ts'
 import { assert, eventually } from '../harness.ts'
 import { startFileServer } from '../real/data/file-server.ts'
+import { benchContext } from './context.ts'
 import { paired, seconds, timeFigure, type Figure } from './results.ts'
-import { benchContext } from './submit.ts'
 
 const rounds = 3
 const mebibyte = 2 ** 20

@@ -7,6 +7,7 @@ import { loadavg } from 'node:os'
 import { join } from 'node:path'
 import { slurmMissing, startSlurmCluster, type SlurmCluster } from '../real/slurm-cluster.ts'
 import { imageTasks } from '../sim/image.ts'
+import { benchContext } from './context.ts'
 import {
   fastTasks,
   idealSeconds,
@@ -18,7 +19,6 @@ import {
   type Timed,
 } from './image.ts'
 import type { Figure } from './results.ts'
-import { benchContext } from './submit.ts'
 
 export async function imageSlurmFigures(): Promise<Figure[]> {
   if (slurmMissing().length > 0) {

@@ -13,8 +13,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { ended, openFederation, type Federation, type SitePlan } from '../e2e/federation.ts'
 import { submit } from '../e2e/jobs.ts'
 import { idealRounds, imageTasks } from '../sim/image.ts'
+import { benchContext } from './context.ts'
 import type { Figure } from './results.ts'
-import { benchContext } from './submit.ts'
 
 const taskSeconds = 3
 export const idealSeconds = idealRounds * taskSeconds

@@ -1,44 +1,77 @@
-// `npm run bench`: every benchmark, or those named. Prints ratios taken in one run; asserts
-// nothing.
+// `npm run bench`: runs all benchmarks, or the named ones. It prints ratios that are measured in
+// one run, and asserts nothing.
+//
+//   --released   also run the end-to-end benchmarks with the latest released version
 
 import { availableParallelism, cpus } from 'node:os'
 import { join } from 'node:path'
+import { parseArgs } from 'node:util'
 import { buildProgram } from '../runner/build-program.ts'
+import { benchContext } from './context.ts'
 import { printFigures, type Figure } from './results.ts'
 
 const benches: Readonly<Record<string, () => Promise<Figure[]>>> = {
   ledger: async () => (await import('./ledger.ts')).ledgerFigures(),
-  audit: async () => (await import('./audit.ts')).auditFigures(),
   'audit-memory': async () => (await import('./audit.ts')).auditMemoryFigures(),
   staging: async () => (await import('./staging.ts')).stagingFigures(),
   data: async () => (await import('./data.ts')).dataFigures(),
   submit: async () => (await import('./submit.ts')).submitFigures(),
   start: async () => (await import('./start.ts')).startFigures(),
   'image-slurm': async () => (await import('./image-slurm.ts')).imageSlurmFigures(),
-  embedded: async () => (await import('./embedded.ts')).embeddedFigures(),
   crowd: async () => (await import('./crowd.ts')).crowdFigures(),
-  arrays: async () => (await import('./arrays.ts')).arrayFigures(),
   console: async () => (await import('./console.ts')).consoleFigures(),
   image: async () => (await import('./image.ts')).imageFigures(),
   containers: async () => (await import('./containers.ts')).containerFigures(),
 }
 
-const named = process.argv.slice(2)
-const unknown = named.filter((name) => !Object.hasOwn(benches, name))
+/** The end-to-end benchmarks, which work with any version. Each is `federation/NAME.ts`. */
+const endToEnd = [
+  'transfers',
+  'round-trips',
+  'tasks',
+  'wide-array',
+  'idle',
+  'slurm-array',
+  'verify',
+]
+
+const { values, positionals: named } = parseArgs({
+  options: { released: { type: 'boolean', default: false } },
+  allowPositionals: true,
+})
+const available = [...endToEnd, ...Object.keys(benches)]
+const unknown = named.filter((name) => !available.includes(name))
 if (unknown.length > 0) {
-  console.error(
-    `unknown benchmark ${unknown.join(', ')}; available: ${Object.keys(benches).join(', ')}`,
-  )
+  console.error(`unknown benchmark ${unknown.join(', ')}; available: ${available.join(', ')}`)
   process.exit(2)
 }
 const cpu = cpus()[0]?.model ?? 'unknown'
 console.log(`on ${availableParallelism()} cores, ${cpu}, Node ${process.version}`)
 console.log('ratio: median of paired rounds (range); above 1 means that gridnode is faster\n')
-// People run it in the form in which it is installed.
+// Users run the compiled program.
 const root = join(import.meta.dirname, '../..')
 Object.assign(process.env, await buildProgram(root, join(root, '.cache', `program-${process.pid}`)))
 const figures: Figure[] = []
-for (const name of named.length > 0 ? named : Object.keys(benches)) {
-  figures.push(...(await benches[name]!()))
+for (const name of named.length > 0 ? named : available) {
+  if (!endToEnd.includes(name)) figures.push(...(await benches[name]!()))
+  else {
+    figures.push(...(await measure(name, 'current')))
+    if (values.released) figures.push(...(await measure(name, 'released')))
+  }
 }
 printFigures(figures)
+
+async function measure(name: string, version: 'current' | 'released'): Promise<Figure[]> {
+  const { currentProgram, latestRelease, releasedProgram } = await import('./programs.ts')
+  const bench = (await import(`./federation/${name}.ts`)) as {
+    figures(ctx: ReturnType<typeof benchContext>, program: string): Promise<Figure[]>
+  }
+  const ctx = benchContext()
+  try {
+    if (version === 'current') return await bench.figures(ctx, currentProgram)
+    const measured = await bench.figures(ctx, await releasedProgram())
+    return measured.map((figure) => ({ ...figure, name: `${latestRelease}: ${figure.name}` }))
+  } finally {
+    await ctx.end()
+  }
+}

@@ -6,8 +6,8 @@ import { once } from 'node:events'
 import { readFileSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { bundleProgram } from '../../cli/build/bundle.ts'
+import { benchContext } from './context.ts'
 import { paired, timeFigure, type Figure } from './results.ts'
-import { benchContext } from './submit.ts'
 
 const rounds = 9
 const ticksPerSecond = 100

@@ -3,36 +3,16 @@
 // of these. Once with real Slurm at the host, once with the embedded executor there.
 
 import { spawnSync } from 'node:child_process'
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { openFederation } from '../e2e/federation.ts'
-import { eventually, type Context } from '../harness.ts'
+import { eventually } from '../harness.ts'
 import { slurmMissing, startSlurmCluster } from '../real/slurm-cluster.ts'
+import { benchContext } from './context.ts'
 import { paired, timeFigure, type Figure } from './results.ts'
 
 const rounds = 5
 const gridnode = join(import.meta.dirname, '..', '..', 'cli', 'gridnode')
-
-/** What a test's context is to the federation, without a test. */
-export function benchContext(): Context & { end(): Promise<void> } {
-  const closers: (() => unknown)[] = []
-  return {
-    tmp() {
-      const directory = mkdtempSync(join(tmpdir(), 'gridnode-bench-'))
-      closers.unshift(() => rmSync(directory, { recursive: true, force: true }))
-      return directory
-    },
-    after: (close) => void closers.push(close),
-    skip: (reason) => {
-      throw new Error(reason)
-    },
-    signal: new AbortController().signal,
-    async end() {
-      for (const close of closers.splice(0).reverse()) await close()
-    },
-  }
-}
 
 /** Milliseconds since 1970 with a fraction, as `date +%s%N` in a script stamps them. */
 function now(): number {

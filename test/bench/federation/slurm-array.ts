@@ -6,14 +6,14 @@
 import { spawnSync } from 'node:child_process'
 import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { JobSummary } from '../../node/http/api/jobs.ts'
-import { openFederation } from '../e2e/federation.ts'
-import { submit } from '../e2e/jobs.ts'
-import type { Site } from '../e2e/site.ts'
-import { eventually } from '../harness.ts'
-import { slurmMissing, startSlurmCluster } from '../real/slurm-cluster.ts'
-import { paired, rateFigure, seconds, type Figure } from './results.ts'
-import { benchContext } from './submit.ts'
+import type { JobSummary } from '../../../node/http/api/jobs.ts'
+import { openFederation } from '../../e2e/federation.ts'
+import { submit } from '../../e2e/jobs.ts'
+import type { Site } from '../../e2e/site.ts'
+import { eventually } from '../../harness.ts'
+import { slurmMissing, startSlurmCluster } from '../../real/slurm-cluster.ts'
+import { benchContext } from '../context.ts'
+import { paired, rateFigure, seconds, type Figure } from '../results.ts'
 
 const tasks = Number(process.env['GRIDNODE_BENCH_TASKS'] ?? 1_000)
 const slots = 64
