@@ -2,6 +2,7 @@
 // default settings. It works with any version of the program, so that versions can be compared.
 
 import { readFileSync } from 'node:fs'
+import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import { run } from '../../e2e/command.ts'
 import { everybodyMeets } from '../../e2e/federation.ts'
@@ -25,27 +26,51 @@ export async function openSites(
   plans: readonly SitePlan[],
 ): Promise<Site[]> {
   const folder = ctx.tmp()
-  const sites: Site[] = []
-  for (const { name, options = [], at } of plans) {
-    const [directory, founder] = [join(folder, name), sites[0]]
+  const open = async ({ name, options = [], at }: SitePlan, founder?: Site): Promise<Site> => {
+    const directory = join(folder, name)
     const listen = `/ip4/${at?.address ?? '127.0.0.1'}/tcp/${await freePort()}`
     const prefix = [...(at?.within ?? []), program]
-    await succeed(prefix, [
-      ...['init', '--dir', directory, '--listen', listen, ...options],
-      ...(options.includes('--scheduler') ? [] : ['--scheduler', 'embedded']),
-      ...(founder ? [] : ['--found', 'bench']),
-      name,
+    const initArgs = ['init', '--dir', directory, '--listen', listen, ...options]
+    const [token] = await Promise.all([
+      founder && succeed([program], ['invite', '--dir', founder.directory]),
+      succeed(prefix, [
+        ...initArgs,
+        ...(options.includes('--scheduler') ? [] : ['--scheduler', 'embedded']),
+        ...(founder ? [] : ['--found', 'bench']),
+        name,
+      ]),
     ])
-    if (founder) {
-      const token = await succeed([program], ['invite', '--dir', founder.directory])
-      await succeed(prefix, ['join', '--dir', directory, token.trim()])
-    }
-    const site = siteAt(ctx, name, directory, at?.within, program)
-    await site.start()
-    sites.push(site)
+    if (token) await succeed(prefix, ['join', '--dir', directory, token.trim()])
+    return siteAt(ctx, name, directory, at?.within, program)
   }
+  const founder = await open(plans[0]!)
+  await founder.start()
+  // All sites join before any starts, so that running daemons do not process each admission.
+  const members = await concurrently(plans.slice(1), (plan) => open(plan, founder))
+  await concurrently(members, (site) => site.start())
+  const sites = [founder, ...members]
   await everybodyMeets({ sites })
   return sites
+}
+
+/** Maps `items` with a bounded number of calls at a time. After a failure, it starts no more. */
+async function concurrently<Item, Result>(
+  items: readonly Item[],
+  work: (item: Item) => Promise<Result>,
+): Promise<Result[]> {
+  const results: Result[] = []
+  const failures: unknown[] = []
+  let next = 0
+  const worker = async (): Promise<void> => {
+    while (next < items.length && failures.length === 0) {
+      const index = next++
+      results[index] = await work(items[index]!)
+    }
+  }
+  const workers = Array.from({ length: 2 * availableParallelism() }, worker)
+  await Promise.all(workers.map((running) => running.catch((error) => failures.push(error))))
+  if (failures.length > 0) throw failures[0]
+  return results
 }
 
 /** Runs a user's command at a site, in `folder`, and returns its output. It must succeed. */
