@@ -1,0 +1,152 @@
+// Measures a job with a large input and a job with a large result on a line of 1 Gbit/s, with and
+// without latency, against the line itself and against scp. The content is new in each round.
+//
+// "End to end" is the run time of the commands. "Transfer alone" is the part of it from the first
+// to the last data on the line, according to the packet counters of the receiving end.
+
+import { execFileSync, spawn } from 'node:child_process'
+import { randomFillSync } from 'node:crypto'
+import { once } from 'node:events'
+import { appendFileSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { run } from '../../e2e/command.ts'
+import type { Site } from '../../e2e/site.ts'
+import { assert, eventually, exitOf, type Context } from '../../harness.ts'
+import { openLine, type Line } from '../../wan/line.ts'
+import { median, seconds, timeFigure, type Figure } from '../results.ts'
+import { command, openSites } from './sites.ts'
+
+const mebibytes = Number(process.env['GRIDNODE_BENCH_MIB'] ?? 512)
+const rounds = Number(process.env['GRIDNODE_BENCH_ROUNDS'] ?? 1)
+const roundTrips = (process.env['GRIDNODE_BENCH_RTT_MS'] ?? '100,0').split(',').map(Number)
+const loss = Number(process.env['GRIDNODE_BENCH_LOSS'] ?? 0)
+const hasScp = process.env['GRIDNODE_BENCH_SCP'] !== '0'
+const mebibyte = 1024 * 1024
+const sizeBytes = mebibytes * mebibyte
+const megabitsPerSecond = 1_000
+const lineSeconds = (sizeBytes * 8) / (megabitsPerSecond * 1e6)
+
+interface Timing {
+  readonly total: number
+  readonly transfer: number
+}
+
+export async function figures(ctx: Context, program: string): Promise<Figure[]> {
+  const measured: Figure[] = []
+  for (const roundTripMs of roundTrips) measured.push(...(await onLine(ctx, program, roundTripMs)))
+  return measured
+}
+
+async function onLine(ctx: Context, program: string, roundTripMs: number): Promise<Figure[]> {
+  const line = await openLine(ctx, { roundTripMs, megabitsPerSecond, loss })
+  const [home, host] = (await openSites(ctx, program, [
+    { name: 'home.example', at: line.ends[0] },
+    { name: 'host.example', at: line.ends[1] },
+  ])) as [Site, Site]
+  const folder = ctx.tmp()
+  const submit = ['submit', '--wait', '--quiet', '--sites', host.name, '--walltime', '5m']
+  const timings = { input: [] as Timing[], result: [] as Timing[] }
+  for (let round = 0; round < rounds; round++) {
+    writeRandom(join(folder, 'input'))
+    const check = ['sh', '-c', `test $(stat -c %s input) = ${sizeBytes}`]
+    timings.input.push(
+      await timed(host, () => command(home, folder, [...submit, '--in', 'input', '--', ...check])),
+    )
+    // A sparse file with a random mark in every chunk takes no time to create, and no chunk repeats.
+    const mark = 'dd if=/dev/urandom of=result bs=32 count=1 conv=notrunc status=none'
+    const create = `truncate -s ${sizeBytes} result; for i in $(seq 0 4 ${mebibytes - 1}); do ${mark} seek=$((i * 32768)); done`
+    const job = ['--out', 'result', '--fetch', 'fetched', '--', 'sh', '-c', create]
+    timings.result.push(await timed(home, () => command(home, folder, [...submit, ...job])))
+    assert.equal(statSync(join(folder, 'fetched/result')).size, sizeBytes)
+    rmSync(join(folder, 'fetched'), { recursive: true })
+  }
+  const peak = `daemons' peak RSS ${Math.max(peakMebibytes(home), peakMebibytes(host))} MiB`
+  await Promise.all([home.stop(), host.stop()])
+  const scp = roundTripMs > 0 && hasScp ? await scpSeconds(ctx, line, folder) : undefined
+  const goal = roundTripMs > 0 ? 0.6 : 0.85
+  return Object.entries(timings).flatMap(([kind, all]) => {
+    const name = `${mebibytes} MiB ${kind}, 1 Gbit/s, ${roundTripMs} ms`
+    const against = (part: keyof Timing, peer: number) =>
+      all.map((one) => ({ ours: one[part], peer }))
+    const alone = timeFigure(
+      `${name}, transfer alone`,
+      'the line',
+      against('transfer', lineSeconds),
+    )
+    return [
+      timeFigure(`${name}, end to end (goal: ${goal})`, 'the line', against('total', lineSeconds)),
+      ...(scp ? [timeFigure(`${name}, end to end (goal: 3)`, 'scp', against('total', scp))] : []),
+      { ...alone, ours: `${alone.ours}, ${peak}` },
+    ]
+  })
+}
+
+function writeRandom(path: string): void {
+  writeFileSync(path, '')
+  const block = Buffer.alloc(mebibyte)
+  for (let count = 0; count < mebibytes; count++) appendFileSync(path, randomFillSync(block))
+}
+
+async function timed(receiver: Site, work: () => Promise<unknown>): Promise<Timing> {
+  // Earlier rounds must not be written to disk during this one.
+  execFileSync('sync')
+  const before = receivedBytes(receiver)
+  const samples: { readonly ms: number; readonly bytes: number }[] = []
+  const sampling = setInterval(
+    () => samples.push({ ms: performance.now(), bytes: receivedBytes(receiver) - before }),
+    20,
+  )
+  const total = await seconds(async () => void (await work())).finally(() =>
+    clearInterval(sampling),
+  )
+  // Messages account for less than this.
+  const marginBytes = 128 * 1024
+  const first = samples.findLast(({ bytes }) => bytes < marginBytes)!
+  const last = samples.find(({ bytes }) => bytes > samples.at(-1)!.bytes - marginBytes)!
+  return { total, transfer: (last.ms - first.ms) / 1_000 }
+}
+
+function receivedBytes(site: Site): number {
+  const devices = readFileSync(`/proc/${site.pid()}/net/dev`, 'utf8')
+  return Number(/^\s*gn\w+:\s*(\d+)/m.exec(devices)![1])
+}
+
+function peakMebibytes(site: Site): number {
+  const status = readFileSync(`/proc/${site.pid()}/status`, 'utf8')
+  return Math.round(Number(/VmHWM:\s*(\d+)/.exec(status)![1]) / 1024)
+}
+
+/** Copies the input to an sshd with its own keys at the other end of the line. */
+async function scpSeconds(ctx: Context, { ends }: Line, folder: string): Promise<number> {
+  const key = join(folder, 'key')
+  execFileSync('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', key])
+  mkdirSync('/run/sshd', { recursive: true })
+  const options = (...all: string[]): string[] => all.flatMap((one) => ['-o', one])
+  const sshd = spawn(ends[1].within[0]!, [
+    ...[...ends[1].within.slice(1), '/usr/sbin/sshd', '-D', '-e', '-f', '/dev/null', '-h', key],
+    ...options(`ListenAddress=${ends[1].address}`, `AuthorizedKeysFile=${key}.pub`, 'PidFile=none'),
+    ...options('StrictModes=no', 'PasswordAuthentication=no', 'Subsystem=sftp internal-sftp'),
+  ])
+  const exited = once(sshd, 'exit')
+  ctx.after(async () => {
+    sshd.kill()
+    await exited
+  })
+  let log = ''
+  sshd.stderr.on('data', (text) => (log += text))
+  await eventually(() => log.includes('listening'), { what: 'sshd listens', unless: exitOf(sshd) })
+  const times: number[] = []
+  for (let round = 0; round < rounds; round++) {
+    const args = [
+      ...[...ends[0].within.slice(1), 'scp', '-q', '-B', '-F', '/dev/null', '-i', key],
+      ...options('StrictHostKeyChecking=no', 'UserKnownHostsFile=/dev/null', 'IdentitiesOnly=yes'),
+      ...[join(folder, 'input'), `${ends[1].address}:${join(folder, 'copy')}`],
+    ]
+    const copy = async (): Promise<void> => {
+      const { code, err } = await run(ends[0].within[0]!, args)
+      assert.equal(code, 0, `${err}${log}`)
+    }
+    times.push(await seconds(copy))
+  }
+  return median(times)
+}
