@@ -51,7 +51,9 @@ const timeoutMs = 60_000
 /** Limits on the reasons that a scheduler reports with its capacity. */
 const reasonsMax = 8
 const reasonBytesMax = 500
+/** A poll waits for further hints, but a steady stream of them must not postpone it for long. */
 const hintGapMs = 20
+const hintDelayMsMax = 50
 /**
  * Maximum retry delay. It is short because the site does not bid while the scheduler is
  * unreachable.
@@ -152,6 +154,8 @@ export function watchScheduler(options: WatchOptions): Watch {
   /** End of the pause that earlier polls have made necessary. */
   let paidUntilMs = 0
   let capacityReadMs = -Infinity
+  /** Time of the first hint since the last poll began. */
+  let hintedMs: number | undefined
   /** Time of the last hint or task change. */
   let activeMs = clock.now()
   /** Number of capacity reads that are due ahead of the regular interval. */
@@ -325,6 +329,7 @@ export function watchScheduler(options: WatchOptions): Watch {
       return
     }
     isRepollDue = false
+    hintedMs = undefined
     const startedMs = clock.now()
     polling = pollOnce().finally(() => {
       polling = undefined
@@ -338,8 +343,10 @@ export function watchScheduler(options: WatchOptions): Watch {
 
   driver.onHint(() => {
     noteActivity()
+    const isFirst = hintedMs === undefined
+    hintedMs ??= clock.now()
     if (polling) isRepollDue = true
-    else schedule(soonMs())
+    else if (isFirst || clock.now() + hintGapMs <= hintedMs + hintDelayMsMax) schedule(soonMs())
   })
   poll()
 

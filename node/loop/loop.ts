@@ -3,8 +3,9 @@
 // ports.
 //
 // Invariants: no effect is performed before the writes of its step and of all earlier steps are
-// durable. Events that arrive during a commit share the next one (group commit). After a failed
-// commit no effect is performed, because memory is ahead of the disk.
+// durable. Events that arrive during a commit share the next one (group commit), and while tasks
+// finish at a high rate, routine events wait briefly for others. After a failed commit no effect is
+// performed, because memory is ahead of the disk.
 
 import { applyWrites, type Tables, type Write } from '../../protocol/base/tables.ts'
 import type { Effect } from '../../protocol/machine/model/effects.ts'
@@ -73,6 +74,19 @@ const batchedKinds: ReadonlySet<LoopEvent['kind']> = new Set([
   'messageDelivered',
 ])
 
+/** Events that may wait for the next commit while the loop is busy. No user waits for them. */
+const routineKinds: ReadonlySet<LoopEvent['kind']> = new Set([...batchedKinds, 'messageReceived'])
+
+/**
+ * The loop is busy once `busyTasks` tasks have finished at a rate above one per `commitDelayMs`.
+ * Routine events then cause at most one commit per `commitDelayMs`, because a commit and the
+ * messages that follow it cost more CPU time than a task.
+ */
+const commitDelayMs = 25
+const busyTasks = 32
+/** The loop stays busy for at most this long after the last task. */
+const busyMsMax = 250
+
 const batchEventsMax = 1_000
 const wakeMsMax = 60_000
 
@@ -82,8 +96,10 @@ function groupEvents(events: readonly LoopEvent[]): EventGroup[] {
   const all: EventGroup[] = []
   for (const loopEvent of events) {
     const last = all.at(-1)
-    if (last && batchedKinds.has(last[0].kind) && batchedKinds.has(loopEvent.kind))
-      last.push(loopEvent)
+    const isOpen = last !== undefined && batchedKinds.has(last[0].kind)
+    if (isOpen && batchedKinds.has(loopEvent.kind)) last.push(loopEvent)
+    // A peer's message is not ordered with local events, so it need not end their group.
+    else if (isOpen && loopEvent.kind === 'messageReceived') all.splice(-1, 0, [loopEvent])
     else all.push([loopEvent])
   }
   return all
@@ -98,6 +114,11 @@ export function createLoop(first: Self, tables: Tables, ports: LoopPorts): Loop 
   let last = 0
   let setBackMs = 0
   let cancelWake: (() => void) | undefined
+  let cancelDelay: (() => void) | undefined
+  /** When the last batch was taken from the queue. */
+  let batchMs = 0
+  /** A leaky bucket: each finished task adds `commitDelayMs`. */
+  let busyUntilMs = -Infinity
 
   /**
    * Returns a time that keeps advancing even if the clock is set back, so that deadlines still
@@ -123,8 +144,26 @@ export function createLoop(first: Self, tables: Tables, ports: LoopPorts): Loop 
     }
   }
 
+  const noteFinishedTask = (): void => {
+    const now = at()
+    const empty = now - busyTasks * commitDelayMs
+    busyUntilMs = Math.min(now + busyMsMax, Math.max(busyUntilMs, empty) + commitDelayMs)
+  }
+
   const pump = (): void => {
     if (writing || performing || stopped || queue.length === 0) return
+    const now = at()
+    const delayMs = now < busyUntilMs ? batchMs + commitDelayMs - now : 0
+    const mayWait = delayMs > 0 && queue.length < batchEventsMax
+    if (mayWait && queue.every(({ kind }) => routineKinds.has(kind))) {
+      cancelDelay ??= ports.after(delayMs, runBatch)
+    } else runBatch()
+  }
+
+  const runBatch = (): void => {
+    cancelDelay?.()
+    cancelDelay = undefined
+    batchMs = at()
     const events = queue.splice(0, batchEventsMax)
     const writes = new Map<string, Write>()
     const effects: Effect[] = []
@@ -186,6 +225,7 @@ export function createLoop(first: Self, tables: Tables, ports: LoopPorts): Loop 
   const push = (loopEvent: LoopEvent): void => {
     if (stopped) return
     queue.push(loopEvent)
+    if (loopEvent.kind === 'taskCollected' || loopEvent.kind === 'resultTaken') noteFinishedTask()
     pump()
   }
 
@@ -201,6 +241,7 @@ export function createLoop(first: Self, tables: Tables, ports: LoopPorts): Loop 
       stopped = true
       queue = []
       cancelWake?.()
+      cancelDelay?.()
     },
   }
 }

@@ -32,12 +32,13 @@ import { openChunkOwners } from './chunk-owners.ts'
 import { readAll, writeAll } from './confined.ts'
 import { readKeptSince, writeKeptSince } from './kept-since.ts'
 import { inParallel, openBufferPool, type BufferPool } from './parallel.ts'
-import type {
-  ReadChunk,
-  TouchChunk,
-  TouchedChunk,
-  WriteChunk,
-  WrittenChunk,
+import {
+  readChunk,
+  type ReadChunk,
+  type TouchChunk,
+  type TouchedChunk,
+  type WriteChunk,
+  type WrittenChunk,
 } from './small-chunks.ts'
 import { smallChunkBytes, splitFile } from './split-file.ts'
 import { spoolFull, StagingError, writeError } from './staging-error.ts'
@@ -110,6 +111,8 @@ const stampsPerGrace = 10
 const stampedMax = 10_000
 /** Number of lookups sent to the small-file thread in one batch. */
 const touchBatchSize = 512
+/** A recently used chunk of this size is read synchronously: four thread handoffs cost more. */
+const directBytesMax = 4_096
 const buffersCount = 4
 const noFollow = constants.O_RDONLY | constants.O_NOFOLLOW
 
@@ -189,6 +192,10 @@ class DirectoryChunkStore implements ChunkStore {
   }
 
   async read(hash: Hash): Promise<Buffer | undefined> {
+    const isDirect = (this.#stamped.get(hash)?.size ?? Infinity) <= directBytesMax
+    const bytes = isDirect && readChunk({ path: this.fileOf(hash), hash })
+    this.#spared?.add(hash)
+    if (bytes) return Buffer.from(bytes.buffer)
     return this.#readChecked(hash, (sizeBytes) => Buffer.allocUnsafeSlow(sizeBytes))
   }
 

@@ -6,6 +6,7 @@
 // to the general path. An idle thread does not keep the process alive.
 
 import { Worker } from 'node:worker_threads'
+import { clock } from '../system/clock.ts'
 import type { SmallChunkWorker } from './chunk-store.ts'
 import type { Opened } from './confined.ts'
 import type { PlaceChunks } from './place-chunks.ts'
@@ -29,6 +30,8 @@ export interface SmallFiles extends SmallChunkWorker {
 
 /** Processing this many files takes as long as starting a thread. */
 const filesToStart = 200
+/** Requests count toward the threshold until there has been none for this long. */
+const lullMs = 250
 
 /**
  * Returns a request's weight in files. Requests that need the thread always reach the threshold.
@@ -59,6 +62,7 @@ function isList(response: SmallResponse): response is readonly number[] {
 export function openSmallFiles(root: Opened, onLost: (cause: unknown) => void): SmallFiles {
   let worker: Worker | undefined
   let isClosed = false
+  let recent = { files: 0, atMs: -Infinity }
   let requests: SmallRequest[] = []
   let resolvers: Resolve[] = []
   /** Batches in flight, in the order in which they were sent. */
@@ -83,9 +87,15 @@ export function openSmallFiles(root: Opened, onLost: (cause: unknown) => void): 
     thread.on('exit', (code) => lose(new Error(`the thread exited with code ${code}`)))
     return thread
   }
+  const isWorthStarting = (): boolean => {
+    const atMs = clock.monotonicMs()
+    const before = atMs - recent.atMs < lullMs ? recent.files : 0
+    recent = { files: requests.reduce((sum, one) => sum + filesOf(one), before), atMs }
+    return recent.files >= filesToStart
+  }
   const flush = (): void => {
     if (isClosed) return
-    if (!worker && requests.reduce((sum, one) => sum + filesOf(one), 0) < filesToStart) {
+    if (!worker && !isWorthStarting()) {
       const left = resolvers
       ;[requests, resolvers] = [[], []]
       for (const resolve of left) resolve(undefined)

@@ -18,37 +18,46 @@ import { clock } from '../../system/clock.ts'
 import { jobSummary } from './job-view.ts'
 
 const transferGapMs = 100
+/** Once tasks have finished, the summary of an open job is sent at most this often. */
+const progressGapMs = 100
 const queueMax = 1_000
 
-/**
- * Yields state changes immediately, rate-limited transfer progress, and finally one `end` event.
- */
+/** Yields the changes of a job and its transfer progress, and finally one `end` event. */
 export async function* jobEvents(
   tables: Tables,
   watchers: Watchers,
   id: JobId,
   signal: AbortSignal,
 ): AsyncGenerator<JobEvent, void, undefined> {
-  const queue: JobEvent[] = []
+  const seen = new Set<string>()
+  const queue: JobEvent[] = [...awardsOf(tables, id, seen)]
   let wake: (() => void) | undefined
   let dirty = true
   const stop = watchers.watch(id, (event) => {
     if (event && queue.length < queueMax) queue.push(event)
-    else dirty = true
+    else {
+      dirty = true
+      // A tranche may be settled before the next summary is due.
+      for (const award of awardsOf(tables, id, seen)) queue.push(award)
+    }
     wake?.()
   })
   const aborted = (): void => wake?.()
   signal.addEventListener('abort', aborted)
-  const seen = new Set<string>()
   let last = ''
+  let pause: { stop(): void } | undefined
+  const resume = (): void => {
+    pause = undefined
+    wake?.()
+  }
   try {
     while (!signal.aborted) {
       while (queue.length > 0) yield queue.shift()!
-      if (dirty) {
+      const job = get(tables, 'jobs', id)
+      if (dirty && (!pause || !job || job.state.kind === 'ended')) {
         dirty = false
-        const job = get(tables, 'jobs', id)
         if (!job) return
-        for (const event of awardsOf(tables, id, seen)) yield event
+        if (job.done + job.failed > 0) pause = clock.after(progressGapMs, resume)
         const summary = jobSummary(tables, job)
         const text = JSON.stringify(summary)
         if (job.state.kind === 'ended') return yield { kind: 'end', summary }
@@ -61,6 +70,7 @@ export async function* jobEvents(
     }
   } finally {
     stop()
+    pause?.stop()
     signal.removeEventListener('abort', aborted)
   }
 }
@@ -78,14 +88,16 @@ function* awardsOf(tables: Tables, id: JobId, seen: Set<string>): Iterable<JobEv
   }
 }
 
-/** Rate-limits progress events. The final event is always sent. */
+/** Rate-limits progress events. The final event of a transfer is always sent. */
 export function paced(
   emit: (job: JobId, event: JobEvent) => void,
 ): (job: JobId, event: Extract<JobEvent, { kind: 'transfer' }>) => void {
   let last = 0
   return (job, event) => {
     const now = clock.monotonicMs()
-    if (event.bytesDone < event.bytesTotal && now - last < transferGapMs) return
+    // Results without any bytes, which every task of an array may have, are not a transfer.
+    const isFinal = event.bytesDone >= event.bytesTotal && event.bytesTotal > 0
+    if (!isFinal && now - last < transferGapMs) return
     last = now
     emit(job, event)
   }
