@@ -9,6 +9,8 @@ import type { Effect } from '../protocol/machine/model/effects.ts'
 import { isTicketRequest } from '../protocol/rules/jobs/data/tickets.ts'
 import { schedulerAccountFor } from '../protocol/rules/jobs/users/billing-rules.ts'
 import { addressesMax } from '../protocol/rules/ledger/membership.ts'
+import { openInbox } from './attachments/inbox.ts'
+import { openOutbox } from './attachments/outbox.ts'
 import type { CurrentConfig } from './config/current-config.ts'
 import { queuesIn } from './config/prices.ts'
 import { resultBytesMax } from './config/settings.ts'
@@ -46,7 +48,7 @@ import { isJobRequest, openServing, type Serving } from './serving.ts'
 import { openWorkspace } from './staging/workspace.ts'
 import { markName, markOf, raiseMarkTo } from './store/high-water-mark.ts'
 import { clock } from './system/clock.ts'
-import { openCounters } from './system/counters.ts'
+import { openCounters, type Counters } from './system/counters.ts'
 import { messageOf, Problem } from './system/failure.ts'
 import { Listeners } from './system/listeners.ts'
 import { openMeasurements, type Measurements } from './system/measurements.ts'
@@ -58,6 +60,8 @@ const stagingLanes = 8
 const schedulingLanes = 4
 const cleanupLanes = 2
 const remoteLanes = 16
+/** Attached results need only the disk. Those that are stored concurrently share one sync. */
+const attachedLanes = 256
 const ticketTimeoutMs = 90_000
 
 export interface CoreOptions {
@@ -85,6 +89,7 @@ export interface Core extends Phase {
   readonly measures: Measurements
   readonly overview: Overview
   readonly tally: Tally
+  readonly attachmentCounters: Counters
   readonly data: HostData
   readonly ticketService: TicketService
   /** Notified when the state machine has queued notifications for users. */
@@ -133,7 +138,9 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
   for (const matches of [isJobRequest, isProjectRequest]) {
     serving.register({ matches, handle: async () => '' })
   }
-  const network = await openNetwork(parts, { loop, serving, watchers })
+  const attachmentCounters = openCounters()
+  const inbox = openInbox(chunks, attachmentCounters)
+  const network = await openNetwork(parts, { loop, serving, watchers, inbox })
   opened.add(network, (one) => one.stop())
   const slices = opened.add(
     openProjectSlices({ self: () => current.self, loop, watchers, network, logger }),
@@ -144,7 +151,8 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
   effects.add((effect) => {
     if (effect.kind === 'releaseInputs') ticketService.release(effect.job)
   })
-  const shared = { site, loop, network, store: chunks, logger }
+  const outbox = openOutbox({ tables, network, store: chunks, counters: attachmentCounters })
+  const shared = { site, loop, network, store: chunks, inbox, logger }
   const lanes = (width: number): Lanes => opened.add(openLanes(width, logger), (one) => one.stop())
   const bidder = opened.add(openBidder({ loop, logger }, config.market.bidder), (one) => one.stop())
   const noticesQueued = new Listeners()
@@ -152,6 +160,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
   const performers: PerformParts = {
     host: {
       ...shared,
+      outbox,
       driver,
       workspace,
       data,
@@ -171,6 +180,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
     scheduling: lanes(schedulingLanes),
     clearing: lanes(cleanupLanes),
     remote: lanes(remoteLanes),
+    attached: lanes(attachedLanes),
     connectMembers: () => network.setMembers(membersOf(parts)),
     raiseMark: () => raiseMark(parts, loop),
     pollSoon: () => pollRequested.notify(),
@@ -195,6 +205,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
     measures,
     overview,
     tally,
+    attachmentCounters,
     data,
     ticketService,
     noticesQueued,

@@ -108,6 +108,7 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
   const counters = (): Readonly<Record<string, number>> => ({
     ...Object.fromEntries((loop.tables.get('counters') ?? new Map()) as Map<string, number>),
     ...network.counters(),
+    ...core.attachmentCounters.all(),
     ...core.data.counters.all(),
   })
   const metrics = openSiteMetrics({

@@ -4,6 +4,7 @@ import type { SiteName } from '../protocol/base/ids.ts'
 import type { Tables } from '../protocol/base/tables.ts'
 import { judgeGossip } from '../protocol/machine/federation/gossip.ts'
 import type { Self } from '../protocol/machine/model/tables.ts'
+import type { Inbox } from './attachments/inbox.ts'
 import type { Config } from './config/config.ts'
 import type { Loop } from './loop/loop.ts'
 import { viewOf } from './loop/tables.ts'
@@ -28,7 +29,12 @@ const peerEvents = { up: 'peerCameUp', down: 'peerWentDown', away: 'peerNotReach
 
 export function openNetwork(
   parts: NetworkParts,
-  { loop, serving, watchers }: { loop: Loop; serving: Serving; watchers: Watchers },
+  {
+    loop,
+    serving,
+    watchers,
+    inbox,
+  }: { loop: Loop; serving: Serving; watchers: Watchers; inbox: Inbox },
 ): Promise<Network> {
   const { config, keys, self, logger, options } = parts
   return startNetwork({
@@ -39,6 +45,7 @@ export function openNetwork(
     members: membersOf(parts),
     federation: self.federation,
     onMessage: (from, encoded) => loop.push({ kind: 'messageReceived', from, encoded }),
+    onAttachment: (from, body) => inbox.receive(from, body),
     onPeer: (site, state) => loop.push({ kind: peerEvents[state], site }),
     onGossip: (topic, from, note) => validateGossip(self, loop, { topic, from, note }),
     onJoin: (encoded) => admit(watchers, loop, encoded),

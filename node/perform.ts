@@ -3,6 +3,7 @@
 // returns to the loop as an event.
 
 import { unreachable } from '../protocol/base/assert.ts'
+import type { Hash } from '../protocol/base/ids.ts'
 import { rangesValues } from '../protocol/base/ranges.ts'
 import type { Effect } from '../protocol/machine/model/effects.ts'
 import { encodeMessage } from '../protocol/machine/model/messages.ts'
@@ -44,6 +45,8 @@ export interface PerformParts {
   readonly clearing: Lanes
   /** [DATA-5] Lanes for transfers to and from URLs, which must not delay other jobs. */
   readonly remote: Lanes
+  /** Lanes for storing results that arrived with their report. */
+  readonly attached: Lanes
   readonly log: LiveLog
   readonly snapshots: SnapshotFiles
   readonly ledger: Pick<Store, 'get' | 'range' | 'commit'>
@@ -62,8 +65,7 @@ export function perform(parts: PerformParts, effect: Effect): void {
   switch (effect.kind) {
     case 'send':
       // The state machine resends lost messages; the network counts them.
-      parts.network.send(effect.to, encodeMessage(effect.message))
-      return
+      return host.outbox.send(effect.to, effect.message)
     case 'showHead': {
       const { to, known, also, roots } = effect
       return clearing.run(`head ${to}`, async () => {
@@ -213,14 +215,15 @@ export function perform(parts: PerformParts, effect: Effect): void {
         await removeTranche(host, tranche)
       })
     }
-    case 'takeResult':
+    case 'takeResult': {
       // The key includes the tranche: after a lapse, another host's result may be due while the
       // transfer from the first host still hangs.
-      return staging.run(
-        `take ${effect.job}/${effect.task} ${effect.tranche}`,
-        (signal) => fetchResult(home, effect, signal),
-        effect.host,
-      )
+      const name = `take ${effect.job}/${effect.task} ${effect.tranche}`
+      const fetch = (): void =>
+        staging.run(name, (signal) => fetchResult(home, effect, signal), effect.host)
+      if (!home.inbox.has(effect.host, effect.tree as Hash)) return fetch()
+      return parts.attached.run(name, (signal) => fetchResult(home, effect, signal, fetch))
+    }
     case 'layInputs':
       return staging.run(`inputs ${effect.job}`, (signal) => mergeInputs(home, effect, signal))
     case 'releaseInputs': {

@@ -22,7 +22,8 @@ export const orders: Readonly<Record<string, string>> = {
   node:
     'start | service-manager → open-frontends → open-core → open-storage | open-network → ' +
     'self | open-driver | perform → console → api → notify | monitoring | users → ' +
-    'views | serving → home | host | site → config | ledger → loop → data → http | net | scheduler | staging | store → system',
+    'views | serving → home | host | site → attachments | config | ledger → ' +
+    'loop → data → http | net | scheduler | staging | store → system',
   'node/scheduler':
     'measured-driver → slurm | grid-engine | pbs | lsf | htcondor → batch | embedded → ' +
     'processes → tranche-store | largest → driver',

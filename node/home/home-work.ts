@@ -8,6 +8,7 @@ import { inputTrees } from '../../protocol/machine/home/inherited-inputs.ts'
 import type { Effect } from '../../protocol/machine/model/effects.ts'
 import { taskKey } from '../../protocol/machine/model/tables.ts'
 import { chunksOf } from '../../protocol/rules/jobs/manifest.ts'
+import type { Inbox } from '../attachments/inbox.ts'
 import type { Loop } from '../loop/loop.ts'
 import { get, viewOf } from '../loop/tables.ts'
 import type { Network } from '../net/interface.ts'
@@ -25,6 +26,7 @@ export interface HomeParts {
   readonly loop: Loop
   readonly network: Network
   readonly store: ChunkStore
+  readonly inbox: Inbox
   readonly logger: Logger
   onProgress(job: JobId, site: string, progress: TransferProgress): void
 }
@@ -56,11 +58,16 @@ export async function retainInputs(store: ChunkStore, job: string, inputs: Hash)
   return missing.size
 }
 
-/** Fetches the results or the checkpoint of a task and reports the outcome as an event. */
+/**
+ * Fetches the results or the checkpoint of a task and reports the outcome as an event.
+ *
+ * @param defer if set, only attached chunks are stored, and it is called if any are missing
+ */
 export async function fetchResult(
   parts: HomeParts,
   effect: TakeResult,
   signal: AbortSignal,
+  defer?: () => void,
 ): Promise<void> {
   const { job, task, tranche, host } = effect
   const ids = { job, task, tranche }
@@ -74,6 +81,8 @@ export async function fetchResult(
       await retainOnly(parts.store, owner, known.checkpoint.tree)
     if (host === parts.site) {
       await retainTree(parts.store, treeHash, owner)
+    } else if (defer) {
+      if (!(await parts.inbox.store(host, { treeHash, owner }))) return defer()
     } else {
       await fetchTree({
         source: {

@@ -104,6 +104,7 @@ export async function collectTask(
       count: count + unmatched.length,
       overflow,
     })
+    await parts.outbox.prepare(tranche.home, collected.treeHash)
     parts.loop.push({
       kind: 'taskCollected',
       ...ids,

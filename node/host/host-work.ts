@@ -9,6 +9,8 @@ import type { HostContract, HostTranche } from '../../protocol/machine/model/hos
 import { requiredGpuModel } from '../../protocol/rules/jobs/gpu-model.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import type { Owner } from '../../protocol/rules/jobs/users/account-map.ts'
+import type { Inbox } from '../attachments/inbox.ts'
+import type { Outbox } from '../attachments/outbox.ts'
 import type { Loop } from '../loop/loop.ts'
 import { get } from '../loop/tables.ts'
 import type { Network } from '../net/interface.ts'
@@ -41,6 +43,8 @@ export interface HostParts {
   readonly driver: Driver
   readonly network: Network
   readonly store: ChunkStore
+  readonly inbox: Inbox
+  readonly outbox: Outbox
   readonly workspace: Workspace
   readonly data: HostData
   readonly logger: Logger

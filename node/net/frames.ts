@@ -18,6 +18,7 @@ export const frameKind = {
   end: 8,
   idle: 9,
   channel: 10,
+  attachment: 11,
 } as const
 
 export interface FrameHeader {

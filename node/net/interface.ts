@@ -33,6 +33,8 @@ export interface NetworkOptions {
   /** The federation's id in hexadecimal: part of every protocol and topic name. */
   readonly federation: string
   onMessage(from: SiteName, text: string): void
+  /** [ATTACH-1] `body` is valid only during the call. */
+  onAttachment?(from: SiteName, body: Uint8Array): void
   /** Reports a link state. `away` means that a link requested by `reach` could not be opened. */
   onPeer(site: SiteName, state: 'up' | 'down' | 'away'): void
   /** `from` is the author, as proven by the message's signature, never the relaying peer. */
@@ -78,6 +80,10 @@ export interface Network {
    * Sends a message in order; it is lost if the connection breaks. `full` refers to the send queue.
    */
   send(to: SiteName, text: string): 'queued' | 'down' | 'full'
+  /** Returns whether the site is linked and its version accepts attachments. */
+  acceptsAttachments(site: SiteName): boolean
+  /** Sends an attachment in order with the messages, if the site accepts it. It may be lost. */
+  attach(to: SiteName, body: Uint8Array): void
   publish(topic: GossipTopic, text: string): void
   request(
     to: SiteName,

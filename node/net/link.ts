@@ -25,6 +25,8 @@ export interface Hello {
   readonly clockMs?: number
   /** The sender's gridnode version; absent in older versions. */
   readonly version?: string
+  /** [ATTACH-1] Present if the sender accepts attachments, at which older versions end the link. */
+  readonly attachments?: 1
 }
 
 export interface Link {
@@ -34,6 +36,8 @@ export interface Link {
   /** Returns the monotonic time at which a message was last sent or received. */
   usedMs(): number
   send(text: string): 'queued' | 'full'
+  /** Sends an attachment in order with the messages, unless a backlog of them is waiting. */
+  attach(body: Uint8Array): void
   /** Runs one round of dead-peer detection. */
   heartbeat(): void
   end(reason: Error): void
@@ -46,10 +50,12 @@ export interface LinkOptions {
   readonly bounds: NetBounds
   readonly counters: Counters
   onText(text: string): void
+  onAttachment(body: Uint8Array): void
   onEnd(reason: Error): void
 }
 
 const batchBytes = 64 * 1024
+const attachBacklogBytesMax = 1024 * 1024
 const empty = new Uint8Array(0)
 
 export function openLink(options: LinkOptions): Link {
@@ -124,6 +130,8 @@ export function openLink(options: LinkOptions): Link {
         } catch (error) {
           crash(error)
         }
+      } else if (header.kind === frameKind.attachment) {
+        if (!isClosed) options.onAttachment(body)
       } else if (header.kind === frameKind.ping) {
         if (queue.length < bounds.sendQueueFrames) enqueue(frameOf(frameKind.pong, empty))
       } else if (header.kind !== frameKind.pong) {
@@ -154,6 +162,14 @@ export function openLink(options: LinkOptions): Link {
       usedMs = clock.monotonicMs()
       enqueue(frameOf(frameKind.text, text))
       return 'queued'
+    },
+    attach(body) {
+      if (queue.length >= bounds.sendQueueFrames / 2 || queuedBytes > attachBacklogBytesMax) {
+        return counters.add('attachmentsDropped')
+      }
+      counters.add('attachmentsSent')
+      counters.add('attachmentBytesSent', body.length)
+      enqueue(frameOf(frameKind.attachment, body))
     },
     heartbeat() {
       if (isClosed) return

@@ -33,6 +33,7 @@ export interface LinksOptions {
   readonly counters: Counters
   dial(peer: Known, signal: AbortSignal): Promise<Connection>
   onText(from: SiteName, text: string): void
+  onAttachment(from: SiteName, body: Uint8Array): void
   onUp(peer: Known, connection: Connection): void
   onDown(peer: Known): void
   /** Called when an on-demand link could not be opened. */
@@ -106,11 +107,13 @@ function parseHello(text: string): Hello {
     opens,
     clockMs,
     version: remoteVersion,
+    attachments,
   } = (value ?? {}) as {
     incarnation?: unknown
     opens?: unknown
     clockMs?: unknown
     version?: unknown
+    attachments?: unknown
   }
   if (typeof incarnation !== 'string' || !/^[0-9a-f]{16}$/.test(incarnation)) {
     throw failure('malformed', 'invalid hello: expected an incarnation of 16 hexadecimal digits')
@@ -125,6 +128,7 @@ function parseHello(text: string): Hello {
     opens: opens as number,
     ...clockField,
     ...(isVersion && { version: remoteVersion }),
+    ...(attachments === 1 && { attachments }),
   }
 }
 
@@ -144,7 +148,10 @@ export function openLinks(options: LinksOptions): Links {
   let opens = 0
   let stopped = false
   const helloFrame = (): Uint8Array =>
-    frameOf(frameKind.hello, JSON.stringify({ incarnation, opens, clockMs: clock.now(), version }))
+    frameOf(
+      frameKind.hello,
+      JSON.stringify({ incarnation, opens, clockMs: clock.now(), version, attachments: 1 }),
+    )
   let heartbeatEveryMs = bounds.heartbeatMs
   // Heartbeats are staggered, so that a thousand pings are not sent simultaneously.
   const heartbeats = clock.every(Math.ceil(bounds.heartbeatMs / 20), () => {
@@ -228,6 +235,7 @@ export function openLinks(options: LinksOptions): Links {
       bounds,
       counters,
       onText: (text) => options.onText(site, text),
+      onAttachment: (body) => options.onAttachment(site, body),
       onEnd: (reason) => {
         peer.link = undefined
         peer.unlinkedSinceMs = clock.monotonicMs()

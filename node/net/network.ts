@@ -69,6 +69,7 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
     counters,
     dial,
     onText: (from, text) => options.onMessage(from, text),
+    onAttachment: (from, body) => options.onAttachment?.(from, body),
     onUp: (peer, connection) => {
       // On-demand links are short-lived, so gossip does not use them.
       if (!peer.onDemand) gossipStreams.open(peer, connection)
@@ -173,6 +174,11 @@ function networkOf(parts: Parts, gossip: Gossip, onPeer: NetworkOptions['onPeer'
     },
     peersUp: () => links.up(),
     send: (to, text) => linkTo(members, links, to)?.send(text) ?? 'down',
+    acceptsAttachments: (site) => linkTo(members, links, site)?.remote.attachments === 1,
+    attach(to, body) {
+      const link = linkTo(members, links, to)
+      if (link?.remote.attachments === 1) link.attach(body)
+    },
     publish: (topic, text) => gossip.publish(topic, text),
     ...clientOf(parts),
     counters: () => ({

@@ -11,6 +11,7 @@ import {
 } from '../../../protocol/rules/jobs/data/data-list.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import type { Manifest, ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
+import type { Inbox } from '../../attachments/inbox.ts'
 import type { Network } from '../../net/interface.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
 import { StagingError } from '../../staging/staging-error.ts'
@@ -34,7 +35,12 @@ export interface InputTrees {
 }
 
 export function inputTreesOf(
-  { site, network, store }: { site: string; network: Network; store: ChunkStore },
+  {
+    site,
+    network,
+    store,
+    inbox,
+  }: { site: string; network: Network; store: ChunkStore; inbox: Inbox },
   { tranche, document }: { readonly tranche: HostTranche; readonly document: JobDocument },
 ): InputTrees {
   const { id, home, contract, inputs } = tranche
@@ -48,10 +54,11 @@ export function inputTreesOf(
     return {
       hash,
       peer,
-      fetch: async (select, options) =>
-        peer
-          ? fetchSelected({ ...common, ...peer, ...options }, select)
-          : (await loadTree(store, hash)).manifest,
+      async fetch(select, options) {
+        if (!peer) return (await loadTree(store, hash)).manifest
+        await inbox.store(home, common)
+        return fetchSelected({ ...common, ...peer, ...options }, select)
+      },
     }
   }
   const submitted = parseHash(document.inputs)

@@ -2,9 +2,11 @@
 
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { openInbox } from '../../../node/attachments/inbox.ts'
 import { removeTranche, stageTranche, type HostParts } from '../../../node/host/host-work.ts'
 import { openLanes } from '../../../node/loop/lanes.ts'
 import { perform, type PerformParts } from '../../../node/perform.ts'
+import { openCounters } from '../../../node/system/counters.ts'
 import type { Logger } from '../../../node/system/logger.ts'
 import type { ContractId, TrancheId } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
@@ -90,6 +92,7 @@ t('a tranche that is over while its inputs are on their way leaves nothing behin
         wire.fetch(header, signal, bytes),
     },
     store: here.store,
+    inbox: openInbox(here.store, openCounters()),
     workspace: here.workspace,
     data: { release: () => Promise.resolve() },
     logger,
