@@ -6,12 +6,15 @@
 
 import { basename } from 'node:path'
 import { isPlainName } from '../../protocol/rules/jobs/job-variables.ts'
+import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { quote } from '../scheduler/processes/quote.ts'
 import { refuseSubmissions } from './foreign-scripts/own-job.ts'
 import type { TaskEnvironment } from './task-environment.ts'
 
 /** File name of the job script in `.gridnode` when a setup program takes its place. */
 const jobName = 'job-script'
+/** The script of a job that was submitted as a command. */
+const commandScript = '#!/bin/sh\nexec "$@"\n'
 
 /**
  * Returns the files for the task's `.gridnode`, by name. They always include `script`, which is the
@@ -26,15 +29,16 @@ export function scriptFiles(
   const own = withPrologue(script, hasModules)
   const lines = [
     ...(refusesSubmissions && !environment.hasImage ? [refuseSubmissions] : []),
-    ...variableLines(environment),
-    ...(hasModules ? [zshLine] : []),
-    ...moduleLines(environment),
+    ...setupLines(environment),
   ]
-  if (lines.length === 0 && environment.special.size === 0) return new Map([['script', own]])
+  const hasSpecial = environment.special.size > 0
+  if (lines.length === 0 && !hasSpecial) return new Map([['script', own]])
+  // The setup program can run a command itself, but env(1) would misread a name that contains `=`.
+  const isNeeded = script !== commandScript || hasSpecial
   const setup = [
     '#!/bin/sh',
     `[ "$JOB_SCRIPT" != "$PWD/.gridnode/script" ] || JOB_SCRIPT=$PWD/.gridnode/${jobName}`,
-    `set -- ./.gridnode/${jobName} "$@"`,
+    ...(isNeeded ? [`set -- ./.gridnode/${jobName} "$@"`] : []),
     ...lines,
     ...execLines(environment),
     '',
@@ -46,12 +50,34 @@ export function scriptFiles(
   ])
 }
 
+/**
+ * Returns whether the job is a command that needs no setup. It can then start without the shell
+ * that runs its script, which takes as long to start as a short command.
+ */
+export function isBareCommand(
+  { script, args, data }: Pick<JobDocument, 'script' | 'args' | 'data'>,
+  environment: TaskEnvironment,
+): boolean {
+  // The script of a job with a data list may set GRIDNODE_INPUT.
+  if (script !== commandScript || args.length === 0 || data !== undefined) return false
+  return environment.special.size === 0 && setupLines(environment).length === 0
+}
+
+function setupLines(environment: TaskEnvironment): string[] {
+  return [
+    ...variableLines(environment),
+    ...(environment.variables.has('MODULESHOME') ? [zshLine] : []),
+    ...moduleLines(environment),
+  ]
+}
+
 /** An image may lack env(1), so it is used there only for names that a shell cannot set. */
 function execLines({ special, hasImage }: TaskEnvironment): string[] {
   const words = [...special].map(([name, value]) => quote(`${name}=${value}`)).join(' ')
+  if (words === '') return ['exec "$@"']
   if (!hasImage) return [`exec /usr/bin/env ${words} "$@"`]
   if (![...special.keys()].every(isPlainName)) return [`exec env ${words} "$@"`]
-  return [...(words === '' ? [] : [`export ${words}`]), 'exec "$@"']
+  return [`export ${words}`, 'exec "$@"']
 }
 
 function variableLines(environment: TaskEnvironment): string[] {
@@ -151,7 +177,7 @@ export function scriptArguments(
   { variables }: TaskEnvironment,
 ): readonly string[] {
   const [shell = '', option = '', code, ...rest] = args
-  const isCode = script === '#!/bin/sh\nexec "$@"\n' && /^-[a-z]*c$/.test(option)
+  const isCode = script === commandScript && /^-[a-z]*c$/.test(option)
   if (!isCode || code === undefined || !variables.has('MODULESHOME')) return args
   return [shell, option, `${definitionFor(shell, code)}${code}`, ...rest]
 }

@@ -5,9 +5,10 @@
 // which the daemon would start them. A slot is never free between one task and the next. An offered
 // task remains in the queue until a supervisor claims it.
 
-import { accessSync, constants, mkdirSync, statSync } from 'node:fs'
-import { basename, dirname, isAbsolute, join } from 'node:path'
+import { mkdirSync } from 'node:fs'
+import { basename, dirname, join } from 'node:path'
 import { clock } from '../../system/clock.ts'
+import type { Submission } from '../driver.ts'
 import type { Limits } from '../processes/halt.ts'
 import { imageEntry } from '../processes/image-command.ts'
 import type { MemoryGroups } from '../processes/memory-groups.ts'
@@ -20,9 +21,9 @@ import {
 } from '../processes/sandbox.ts'
 import type { Starter } from '../processes/starter.ts'
 import { firstTask, nextTask, type SupervisedTask } from '../processes/supervisor.ts'
-import { renamedForSandbox } from '../processes/task-variables.ts'
+import { renamedForSandbox, type RenamedVariables } from '../processes/task-variables.ts'
 import { taskEnvironment } from '../tranche-store.ts'
-import { setRunning, type Task, type TaskQueue } from './queue.ts'
+import { setRunning, type Task, type TaskQueue, type Tranche } from './queue.ts'
 
 export interface Launcher {
   readonly taskQueue: TaskQueue
@@ -34,6 +35,8 @@ export interface Launcher {
   readonly groups: MemoryGroups | undefined
   /** The most recent command wrapper, and the number of times that it has changed. */
   readonly wrappers: { last: string; count: number }
+  /** The wrapper of a tranche's tasks in one parent directory, until the current event is handled. */
+  recent?: { tranche: Tranche; parent: string; wrapper: string } | undefined
   /** Tasks that are currently offered to supervisors. */
   readonly ahead: Set<Task>
   /** Called when a supervisor has claimed an offered task. */
@@ -54,22 +57,15 @@ export function launch(launcher: Launcher, task: Task): void {
   const { submission } = task.tranche
   prepareTask(launcher, task)
   const own = taskEnvironment(submission, task.taskIndex)
-  const { variables, prefix } = submission.image
-    ? imageEntry(submission, own, sandbox)
-    : sandbox
-      ? renamedForSandbox(own)
-      : { variables: own, prefix: [] }
+  const { variables, prefix } = entryOf(submission, own, sandbox)
   const wrapper = wrapperOf(launcher, task)
-  const command = [...prefix, ...escapeAssignment(submission.command)]
   const settings = {
     streams: submission.account === undefined ? '.gridnode' : '',
     groups: launcher.groups,
     variables,
     wrapper,
-    command:
-      wrapper === ''
-        ? resolveProgram(command, variables['PATH'] ?? launcher.environment['PATH'])
-        : command,
+    path: variables['PATH'] ?? launcher.environment['PATH'] ?? '',
+    command: [...prefix, ...escapeAssignment(submission.command)],
   } as const
   task.tranche.startRequests++
   starter.start({
@@ -84,6 +80,19 @@ export function launch(launcher: Launcher, task: Task): void {
       launcher.onExit(task)
     },
   })
+}
+
+/** Returns the last programs before the command, and the variables that they expect. */
+function entryOf(
+  submission: Submission,
+  own: Readonly<Record<string, string>>,
+  sandbox: SandboxOptions | undefined,
+): RenamedVariables {
+  if (!submission.image) {
+    return sandbox ? renamedForSandbox(own, sandbox) : { variables: own, prefix: [] }
+  }
+  const { variables, prefix } = imageEntry(submission, own, sandbox)
+  return { variables, prefix: [...(sandbox?.restore ?? []), ...prefix] }
 }
 
 /**
@@ -178,20 +187,30 @@ function prepareTask({ sandbox, groups }: Launcher, task: Task): void {
   if (memoryBytesPerTask > 0) groups?.add(groupOf(task), memoryBytesPerTask)
   if (tranche.submission.account !== undefined) return
   try {
-    mkdirSync(join(directory, '.gridnode'), { recursive: true })
-    if (sandbox) mkdirSync(join(directory, temporaryName), { recursive: true })
+    const path = join(directory, sandbox ? temporaryName : '.gridnode')
+    mkdirSync(path, { recursive: true })
   } catch {
     // The supervisor will hit the same error and record that the task could not run in its
     // directory.
   }
 }
 
-/** Returns the command prefix that sets up the sandbox and the task's account. */
-function wrapperOf({ sandbox }: Launcher, { tranche: { submission }, directory }: Task): string {
+/**
+ * Returns the command prefix that sets up the sandbox and the task's account. Building it inspects
+ * the file system, so tasks that are dispatched together share the result.
+ */
+function wrapperOf(launcher: Launcher, { tranche, directory }: Task): string {
+  const { sandbox, recent } = launcher
   if (!sandbox) return ''
-  const { seenAt, account, readOnly, image } = submission
+  const parent = dirname(directory)
+  if (recent?.tranche === tranche && recent.parent === parent) return recent.wrapper
+  const { seenAt, account, readOnly, image } = tranche.submission
   const task = { directory, seenAt, account, readOnly, image }
-  return shellText([...sandboxArguments(sandbox, task), ...streamArguments(task)], directory)
+  const argv = [...sandboxArguments(sandbox, task), ...streamArguments(task)]
+  const wrapper = shellText(argv, directory)
+  launcher.recent = { tranche, parent, wrapper }
+  queueMicrotask(() => (launcher.recent = undefined))
+  return wrapper
 }
 
 /**
@@ -216,28 +235,4 @@ function poolOf(launcher: Launcher, task: Task, wrapper: string): string {
 /** Wraps a program whose name contains `=`, which env(1) would parse as a variable assignment. */
 function escapeAssignment(command: readonly string[]): readonly string[] {
   return command[0]?.includes('=') ? ['/bin/sh', '-c', 'exec "$@"', 'sh', ...command] : command
-}
-
-/**
- * Resolves the command's program to a path. Otherwise the supervisor's shell would run `exit` or
- * `kill` as a builtin, and search PATH for other programs on every start. A program that is not
- * found is run through env(1), which reports the error.
- */
-function resolveProgram([program = '', ...rest]: readonly string[], path = ''): readonly string[] {
-  if (program.includes('/')) return [program, ...rest]
-  const found = path
-    .split(':')
-    .filter(isAbsolute)
-    .map((directory) => join(directory, program))
-    .find(isProgram)
-  return found === undefined ? ['/usr/bin/env', '--', program, ...rest] : [found, ...rest]
-}
-
-function isProgram(path: string): boolean {
-  try {
-    accessSync(path, constants.X_OK)
-    return statSync(path).isFile()
-  } catch {
-    return false
-  }
 }

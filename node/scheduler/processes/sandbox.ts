@@ -9,7 +9,7 @@
 // Network access is allowed unless it is disabled.
 //
 // Only options of bubblewrap 0.4.0 are used. bubblewrap creates directories with mode 0755, and
-// ignores the SIGTERM that is sent to a task (signal-shield.ts).
+// must start with SIGTERM ignored, because that signal is meant for the task (signal-shield.ts).
 
 import {
   accessSync,
@@ -26,8 +26,9 @@ import { SchedulerFailure, type LocalAccount, type TaskImage } from '../driver.t
 import { run } from './exec.ts'
 import { changeRootArguments } from './image-entry.ts'
 import { imageMounts } from './image-mounts.ts'
-import { ignoringArguments, noRestoreToolMessage, restoringArguments } from './signal-shield.ts'
+import { noRestoreToolMessage, restoringArguments } from './signal-shield.ts'
 import { accountArguments } from './switch-account.ts'
+import { expandingArguments } from './task-variables.ts'
 
 export interface SandboxOptions {
   /** Directories to hide from tasks, such as the daemon's data directory. */
@@ -43,6 +44,8 @@ export interface SandboxOptions {
   readonly before?: readonly string[]
   /** Command prefix that restores the default SIGTERM action. Set by `openSandbox`. */
   readonly restore?: readonly string[]
+  /** Whether `restore` is an env(1) that can also restore variables. Set by `openSandbox`. */
+  readonly expandsVariables?: boolean
   /** Command prefix that enters an image. Set by `openSandbox` if it works. */
   readonly changeRoot?: readonly string[]
 }
@@ -118,8 +121,6 @@ const entriesMax = 1_024
 /** Subdirectory of the task directory that is mounted as /tmp. */
 export const temporaryName = join('.gridnode', 'tmp')
 
-const shielded = ['TERM']
-
 export interface OpenedSandbox {
   readonly sandbox?: SandboxOptions
   /** With `auto`: the reason why bubblewrap does not work although it is installed. */
@@ -150,11 +151,21 @@ async function probe(options: SandboxOptions): Promise<OpenedSandbox> {
   const empty = [...bubblewrapArguments(options, {}), ...initArguments]
   const error = await commandError([...empty, 'true'])
   if (error !== undefined) return { error }
-  for (const restore of restoringArguments(shielded)) {
+  for (const restore of restoringArguments(['TERM'])) {
     const works = (await commandError([...empty, ...restore, 'true'])) === undefined
-    if (works) return { sandbox: { ...options, restore, ...(await probeChangeRoot(empty)) } }
+    if (!works) continue
+    const expandsVariables = restore[0] === 'env' && (await canExpand(restore))
+    return { sandbox: { ...options, restore, expandsVariables, ...(await probeChangeRoot(empty)) } }
   }
   return { error: noRestoreToolMessage }
+}
+
+/** Returns whether env(1) expands a variable into one argument, without interpreting its value. */
+async function canExpand(env: readonly string[]): Promise<boolean> {
+  const value = ` a 'b' "c" \\n\n#\${d}`
+  const check = ['sh', '-c', '[ "$A" = "$1" ] && [ -z "$B" ]', 'sh', value]
+  const argv = ['env', `B=A=${value}`, ...env, ...expandingArguments(['B']), ...check]
+  return (await commandError(argv)) === undefined
 }
 
 /** Returns the first program that can change the root directory inside the sandbox. */
@@ -211,13 +222,16 @@ export const firstProcess = 'gridnode-first'
 const initArguments = [
   '--as-pid-1',
   '--',
-  'sh',
+  '/bin/sh',
   '-c',
   'trap : INT; exec 3>&2 2>/dev/null; (exec "$@" 2>&3 3>&-); exit $?',
   firstProcess,
 ]
 
-/** Returns the argument prefix that runs a task's command in the sandbox. */
+/**
+ * Returns the argument prefix that runs a command in the sandbox. The caller ignores SIGTERM, and
+ * begins the command with `options.restore`.
+ */
 export function sandboxArguments(options: SandboxOptions, task: Sandboxed): string[] {
   const retainedCapabilities = task.account
     ? ['--cap-add', 'CAP_SETUID', '--cap-add', 'CAP_SETGID']
@@ -228,7 +242,6 @@ export function sandboxArguments(options: SandboxOptions, task: Sandboxed): stri
     ...initArguments,
     ...accountArguments(task.account),
     ...(options.before ?? []),
-    ...(options.restore ?? []),
   ]
 }
 
@@ -252,13 +265,13 @@ function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>):
   const fromRoot = isRoot ? [hiddenFromRoot] : []
   // A task in an image sees nothing else. Mounts that the wrappers do not need only slow its start.
   const isSystem = options.view === 'system' || image !== undefined
+  const top = readdirSync('/', { withFileTypes: true })
+  const topDirectories = top.filter((entry) => entry.isDirectory()).map(({ name }) => `/${name}`)
   // Top-level symbolic links, such as /home to /usr/home, reveal nothing by themselves.
   const foreign = !isSystem
     ? []
-    : readdirSync('/', { withFileTypes: true })
-        .filter((entry) => entry.isDirectory())
-        .map(({ name }) => `/${name}`)
-        .filter((path) => path !== '/tmp' && !systemView.includes(path))
+    : topDirectories.filter((path) => path !== '/tmp' && !systemView.includes(path))
+  const foreignFiles = isSystem ? top.filter((entry) => entry.isFile()) : []
   const all = [
     ...new Set([
       ...hiddenAlways,
@@ -285,13 +298,14 @@ function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>):
   )
   const missing = mountPoints.flatMap((path) => baseToRebuild(path, empty) ?? [])
   const rebuilt = [...new Set([...closed, ...missing])].sort((a, b) => a.length - b.length)
-  const omitted = image ? [...foreign, '/boot', '/sys'] : []
+  // The sandbox's root is an empty file system, so a top-level directory is hidden without a mount.
+  const blank = hidden.filter((path) => topDirectories.includes(path))
+  const omitted = [...blank, '/dev', '/proc', '/sys', '/tmp', ...(image ? ['/boot'] : [])]
   const roots = ['/', ...empty, ...rebuilt, ...covered]
   const isNested = (path: string): boolean => mountPoints.some((one) => isBelow(path, one))
   const inputs = (paths: readonly string[]): string[] =>
     paths.flatMap((path) => [...parentArguments(path, roots), '--ro-bind', path, path])
   return [
-    ...ignoringArguments(shielded),
     'bwrap',
     '--die-with-parent',
     '--unshare-pid',
@@ -299,13 +313,19 @@ function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>):
     '--cap-drop',
     'ALL',
     ...(options.network ? [] : ['--unshare-net']),
-    ...entriesOf('/', ['dev', 'proc', 'tmp', ...omitted.map((path) => path.slice(1))]),
     ...(image
       ? ['/dev', '/proc'].flatMap((path) => ['--symlink', `${sandboxImageRoot}${path}`, path])
       : ['--dev', '/dev', '--proc', '/proc']),
+    ...entriesOf('/', [
+      ...omitted.map((path) => path.slice(1)),
+      ...foreignFiles.map(({ name }) => name),
+    ]),
+    // bubblewrap rereads the mount table for every bind, and /sys adds the most entries to it.
+    ...readable(image || blank.includes('/sys') ? [] : ['/sys']),
     // These must precede the hidden paths, which they would otherwise expose.
     ...rebuilt.flatMap((path) => ['--tmpfs', path, ...entriesOf(path)]),
-    ...hidden.flatMap((path) => [omitted.includes(path) ? '--dir' : '--tmpfs', path]),
+    ...blank.flatMap((path) => ['--dir', path]),
+    ...hidden.filter((path) => !leadsInto(path, blank)).flatMap((path) => ['--tmpfs', path]),
     ...(foreign.includes('/var') ? ['--dir', '/var/tmp', '--symlink', '/run', '/var/run'] : []),
     ...readable(isRoot ? shownToRoot : []),
     ...shown
@@ -337,6 +357,16 @@ function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>):
 
 function readable(paths: readonly string[]): string[] {
   return paths.flatMap((path) => ['--ro-bind-try', path, path])
+}
+
+/** Returns whether the path, with symbolic links resolved, is in one of the directories. */
+function leadsInto(path: string, directories: readonly string[]): boolean {
+  try {
+    const real = `${realpathSync.native(path)}/`
+    return directories.some((one) => real.startsWith(`${one}/`))
+  } catch {
+    return false
+  }
 }
 
 function inTmp(path: string): boolean {

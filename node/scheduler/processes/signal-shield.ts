@@ -7,11 +7,6 @@
 
 import { quote } from './quote.ts'
 
-/** Returns the argument prefix that starts a command with these signals ignored. */
-export function ignoringArguments(signals: readonly string[]): string[] {
-  return ['sh', '-c', `trap '' ${signals.join(' ')}; exec "$@"`, 'gridnode-shield']
-}
-
 /**
  * Python ignores PIPE and XFSZ, and may set LC_CTYPE. The command inherits neither change: the
  * signals are reset, and its environment is read from /proc.

@@ -32,6 +32,10 @@ const running = new Map<number, AbortController>()
 let busy = 0
 const sweeper = openSweeper()
 let unsent: StarterEvent[] = []
+let sending: { readonly timer: Timer; readonly delayMs: number } | undefined
+/** While a pool has this many offers, the daemon has nothing to do for it, and reports can wait. */
+const offersAmple = 16
+const reportDelayMs = 10
 
 /** Unclaimed offers of each pool, keyed by request ID, in arrival order. */
 const pools = new Map<string, Map<number, Work>>()
@@ -110,7 +114,7 @@ function openSupervisor(): Supervisor | undefined {
     child.stdin?.write(work.input)
     // The previous task may have stopped the supervisor.
     child.kill('SIGCONT')
-    report({ id: work.id, kind: 'started', pid })
+    report({ id: work.id, kind: 'started', pid }, delayFor(work.pool))
   }
   const supervisor: Supervisor = {
     begin(work) {
@@ -144,7 +148,7 @@ function openSupervisor(): Supervisor | undefined {
     const next = take(pool)
     // Start the next task first. Otherwise the daemon would briefly see the slot as free.
     assign(next)
-    report({ id, kind: 'ended', code: 0, signal: null })
+    report({ id, kind: 'ended', code: 0, signal: null }, delayFor(pool))
     // A task may have modified the supervisor, for example its priority, so the next job gets a new
     // supervisor.
     if (!next) supervisor.end()
@@ -215,13 +219,21 @@ function exitIfIdle(): void {
   if (!process.connected && running.size === 0 && busy === 0) process.exit()
 }
 
-/** Batches the events of one tick, because waking the daemon costs more than parsing a message. */
-function report(event: StarterEvent): void {
-  if (unsent.push(event) > 1) return
-  clock.after(0, () => {
+/** Batches events, because waking the daemon costs more than parsing a message. */
+function report(event: StarterEvent, delayMs = 0): void {
+  unsent.push(event)
+  if (sending && sending.delayMs <= delayMs) return
+  sending?.timer.stop()
+  const timer = clock.after(delayMs, () => {
     send(unsent)
     unsent = []
+    sending = undefined
   })
+  sending = { timer, delayMs }
+}
+
+function delayFor(pool: string): number {
+  return (pools.get(pool)?.size ?? 0) >= offersAmple ? reportDelayMs : 0
 }
 
 function send(events: readonly StarterEvent[]): void {
@@ -229,7 +241,9 @@ function send(events: readonly StarterEvent[]): void {
   if (process.connected) process.send?.(events, undefined, undefined, () => {})
 }
 
-process.on('message', handleRequest)
+process.on('message', (requests: readonly StarterRequest[]) => {
+  for (const request of requests) handleRequest(request)
+})
 process.on('disconnect', () => {
   pools.clear()
   for (const supervisor of ready) supervisor.end()

@@ -152,8 +152,10 @@ export function openStarter({
   let child: ChildProcess | undefined
   let last = 0
   let runs = 0
+  let unsent: StarterRequest[] = []
   const lose = (failure: SchedulerFailure): void => {
     child = undefined
+    unsent = []
     const lost = Array.from(pending.values())
     pending.clear()
     for (const entry of lost) entry.onFailure(failure)
@@ -182,24 +184,34 @@ export function openStarter({
     opened.on('exit', onStarterExit)
     opened.unref()
     if (runs === 0) opened.channel?.unref()
-    if (supervisors) sendTo(opened, { id: ++last, kind: 'prepare', ...supervisors })
+    if (supervisors) sendTo(opened, [{ id: ++last, kind: 'prepare', ...supervisors }])
     return opened
   }
   const fail = ({ id }: StarterRequest, cause: unknown): void =>
     pending
       .get(id)
       ?.onFailure(starterFailure('cannot send a request to the command starter process', cause))
-  const sendTo = (to: ChildProcess, request: StarterRequest): void => {
-    to.send(request, (error) => {
-      if (error) fail(request, error)
+  const sendTo = (to: ChildProcess, requests: readonly StarterRequest[]): void => {
+    to.send(requests, (error) => {
+      if (error) for (const request of requests) fail(request, error)
     })
   }
-  const send = (request: StarterRequest): void => {
+  const flush = (): void => {
+    const requests = unsent
+    unsent = []
     try {
-      sendTo((child ??= open()), request)
+      if (requests.length > 0) sendTo((child ??= open()), requests)
     } catch (cause) {
-      queueMicrotask(() => fail(request, cause))
+      queueMicrotask(() => {
+        for (const request of requests) fail(request, cause)
+      })
     }
+  }
+  /** Offers come in dozens, so they share a message. */
+  const send = (request: StarterRequest): void => {
+    unsent.push(request)
+    if (request.kind !== 'offer') flush()
+    else if (unsent.length === 1) queueMicrotask(flush)
   }
   const onStarterStuck = (): void => {
     const stuck = child
@@ -261,6 +273,7 @@ export function openStarter({
     close() {
       const closing = child
       child = undefined
+      unsent = []
       for (const [id, entry] of pending) {
         pending.delete(id)
         entry.onFailure(new SchedulerFailure('aborted', 'the command starter was closed'))

@@ -75,9 +75,13 @@ export interface Settings {
   readonly groups: { readonly directory: string; readonly events: string } | undefined
   /** Set for the command only. Names consist of letters, digits and underscores. */
   readonly variables: Readonly<Record<string, string>>
-  /** Command prefix, as shell text. `$directory` is the task directory. */
+  /**
+   * The sandbox's command prefix as shell text, or ''. It starts with SIGTERM ignored. `$directory`
+   * is the task directory.
+   */
   readonly wrapper: string
-  /** The first element is a path, because the shell would treat some names as builtins. */
+  /** The PATH in which the command's program is found, if there is no wrapper. */
+  readonly path: string
   readonly command: readonly string[]
 }
 
@@ -101,18 +105,20 @@ export const supervisorProgram = program
 
 /** Builds the request for a supervisor's first task. */
 export function firstTask(settings: Settings, task: SupervisedTask): string {
-  const { streams, groups, wrapper, command } = settings
+  const { streams, groups, wrapper } = settings
   // The tranche and task IDs are passed separately, so that no job variable can override them.
   const { GRIDNODE_TRANCHE: _tag, GRIDNODE_TASK_ID: _task, ...variables } = settings.variables
   const assigned = Object.entries(variables)
     .filter(([name]) => !isShellReserved(name))
     .map(([name, value]) => `${name}=${quote(value)}`)
+  const [name = '', ...args] = [...byEnv(variables), ...settings.command]
   const argv = [
     'GRIDNODE_TRANCHE=$tag GRIDNODE_TASK_ID=$task',
     ...assigned,
     '$1',
     wrapper,
-    ...[...byEnv(variables), ...command].map(quote),
+    '"$program"',
+    ...args.map(quote),
   ]
   return (
     assignments({
@@ -120,8 +126,26 @@ export function firstTask(settings: Settings, task: SupervisedTask): string {
       error: streams === '' ? '/dev/null' : `${streams}/stderr`,
       groups: groups?.directory ?? '',
       events: groups?.events ?? '',
-    }) + `command_of_task() { ${argv.join(' ')}; }\n${nextTask(task)}`
+      program: name,
+    }) +
+    (wrapper === '' ? avoidBuiltin(name, settings.path) : "trap '' TERM\n") +
+    `command_of_task() { ${argv.join(' ')}; }\n${nextTask(task)}`
   )
+}
+
+/**
+ * Returns shell code that replaces the program's name by a path if the shell would otherwise run a
+ * builtin, such as `exit` or `kill`. The shell finds all other programs itself.
+ */
+function avoidBuiltin(name: string, path: string): string {
+  if (name.includes('/')) return ''
+  const directories = [...path.split(':').filter((one) => one.startsWith('/')), '/usr/bin']
+  return `if PATH=/dev/null command -v -- "$program" >/dev/null; then
+  for program in ${directories.map((one) => quote(`${one}/${name}`)).join(' ')}; do
+    [ ! -x "$program" ] || break
+  done
+fi
+`
 }
 
 /** Builds the request for a subsequent task with the same settings. */

@@ -12,7 +12,14 @@ export interface RenamedVariables {
   readonly prefix: readonly string[]
 }
 
+interface Restorer {
+  readonly restore?: readonly string[]
+  readonly expandsVariables?: boolean
+}
+
 const prefix = 'GRIDNODE_CARRIED_'
+/** The kernel limits a single argument, which then holds all names, to 128 KiB. */
+const expandedMax = 2_000
 
 const script = `
 n=$1
@@ -34,12 +41,24 @@ export function renamedVariables(environment: Readonly<Record<string, string>>):
   }
 }
 
+/** Returns the arguments with which env(1) replaces the variables by the assignments they hold. */
+export function expandingArguments(names: readonly string[], unset: readonly string[] = []) {
+  const options = [...names, ...unset].map((name) => `-u ${name}`)
+  return ['-S', [...options, '--', ...names.map((name) => `\${${name}}`)].join(' ')]
+}
+
 /**
  * Like `renamedVariables`, but omits the variables that the sandbox sets for every task. The
  * variables that identify the task keep their names, because gridnode defines them and the
  * supervisor updates them for each task.
+ *
+ * @param restore command prefix that runs first. If it can, it also restores the names, which saves
+ * two programs per task.
  */
-export function renamedForSandbox(environment: Readonly<Record<string, string>>): RenamedVariables {
+export function renamedForSandbox(
+  environment: Readonly<Record<string, string>>,
+  { restore = [], expandsVariables = false }: Restorer = {},
+): RenamedVariables {
   const {
     HOME: _home,
     TMPDIR: _temporary,
@@ -47,6 +66,15 @@ export function renamedForSandbox(environment: Readonly<Record<string, string>>)
     GRIDNODE_TASK_ID = '',
     ...own
   } = environment
-  const { variables, prefix } = renamedVariables(own)
-  return { variables: { ...variables, GRIDNODE_TRANCHE, GRIDNODE_TASK_ID }, prefix }
+  const renamed = renamedVariables(own)
+  const names = Object.keys(renamed.variables)
+  const variables = { ...renamed.variables, GRIDNODE_TRANCHE, GRIDNODE_TASK_ID }
+  if (!expandsVariables || names.length > expandedMax) {
+    return { variables, prefix: [...restore, ...renamed.prefix] }
+  }
+  return {
+    // Loading a locale takes a third of the time that env(1) runs.
+    variables: { ...variables, LC_ALL: 'C' },
+    prefix: [...restore, ...expandingArguments(names, ['LC_ALL'])],
+  }
 }

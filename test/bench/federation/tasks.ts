@@ -2,6 +2,7 @@
 // against xargs with the same concurrency. It runs with the default sandbox and without one.
 
 import { execFileSync } from 'node:child_process'
+import type { Site } from '../../e2e/site.ts'
 import type { Context } from '../../harness.ts'
 import { paired, rateFigure, seconds, type Figure } from '../results.ts'
 import { command, cpuSeconds, openSites } from './sites.ts'
@@ -9,7 +10,9 @@ import { command, cpuSeconds, openSites } from './sites.ts'
 const tasks = Number(process.env['GRIDNODE_BENCH_TASKS'] ?? 2_000)
 const rounds = Number(process.env['GRIDNODE_BENCH_ROUNDS'] ?? 3)
 const slots = 16
-const bubblewrap = 'bwrap --unshare-all --ro-bind / / --dev /dev --proc /proc --tmpfs /tmp'
+/** The namespaces of the default sandbox, with the fewest mounts that are usable. */
+const bubblewrap =
+  'bwrap --unshare-pid --unshare-ipc --ro-bind / / --dev /dev --proc /proc --tmpfs /tmp'
 
 export async function figures(ctx: Context, program: string): Promise<Figure[]> {
   const size = ['--cores', String(slots)]
@@ -29,12 +32,14 @@ export async function figures(ctx: Context, program: string): Promise<Figure[]> 
     const args = ['submit', '--wait', '--quiet', '--sites', host.name, ...array, '--', 'true']
     const daemonSeconds = (): number => cpuSeconds(home!) + cpuSeconds(host)
     const before = daemonSeconds()
-    const xargs = `seq ${tasks} | xargs -n1 -P${slots} ${peer}`
+    // Like the tasks, `true` gets no argument. With one it would load the locale.
+    const xargs = `seq ${tasks} | xargs -I{} -P${slots} ${peer}`
     const pairs = await paired(
       rounds,
       async () => tasks / (await seconds(async () => void (await command(home!, folder, args)))),
       async () => tasks / (await seconds(() => void execFileSync('sh', ['-c', xargs]))),
     )
+    await requireAllDone(home!, folder)
     const cpuMs = ((daemonSeconds() - before) * 1000) / (tasks * rounds)
     const figure = rateFigure(
       `${tasks} tasks at another site, ${name}`,
@@ -45,4 +50,11 @@ export async function figures(ctx: Context, program: string): Promise<Figure[]> 
     measured.push({ ...figure, ours: `${figure.ours}, ${cpuMs.toFixed(1)} ms of daemon CPU each` })
   }
   return measured
+}
+
+async function requireAllDone(home: Site, folder: string): Promise<void> {
+  const listed = await command(home, folder, ['status', '--all', '--json'])
+  const jobs = JSON.parse(listed) as { readonly tasks: { readonly done: number } }[]
+  if (jobs.length > 0 && jobs.every((job) => job.tasks.done === tasks)) return
+  throw new Error(`expected ${tasks} completed tasks in each job: ${listed}`)
 }

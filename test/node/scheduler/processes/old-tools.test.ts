@@ -10,6 +10,7 @@ import {
   sandboxArguments,
   temporaryName,
 } from '../../../../node/scheduler/processes/sandbox.ts'
+import { renamedForSandbox } from '../../../../node/scheduler/processes/task-variables.ts'
 import { init } from '../../../../node/site/enroll.ts'
 import { assert, eventually, suite, type Context } from '../../../harness.ts'
 
@@ -72,7 +73,12 @@ t('the sandbox works', async (ctx) => {
     network: true,
   })
   assert.equal(error, undefined)
-  await expectSignals(sandboxArguments(sandbox!, { directory, seenAt: '/var/not/here' }), directory)
+  const inside = sandboxArguments(sandbox!, { directory, seenAt: '/var/not/here' })
+  const { prefix } = renamedForSandbox({}, sandbox)
+  await expectSignals(
+    ['sh', '-c', `trap '' TERM; exec "$@"`, 'sh', ...inside, ...prefix],
+    directory,
+  )
 })
 
 t('the view works', async (ctx) => {
