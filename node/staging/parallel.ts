@@ -26,10 +26,16 @@ export async function inParallel<Item>(
       errors.push(error)
     }
   }
-  await Promise.all(Array.from({ length: parallel }, worker))
+  await Promise.all(Array.from({ length: Math.min(parallel, countOf(items)) }, worker))
   if (errors.length === 0) return
   await iterator.return?.()
   throw errors[0]
+}
+
+/** Returns the size of a collection, or Infinity for any other iterable. */
+function countOf(items: object): number {
+  if (Array.isArray(items)) return items.length
+  return items instanceof Map || items instanceof Set ? items.size : Infinity
 }
 
 export interface BufferPool {

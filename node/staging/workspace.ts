@@ -117,6 +117,8 @@ export interface WorkspaceOptions {
 export const freeBytesMinDefault = 64 * 1024 * 1024
 /** Batches are small, because the small-file thread also collects results, which must not wait. */
 const removeBatchSize = 8
+/** A tranche of this many tasks is deleted by a second thread, since `rmdir` waits for the disk. */
+const separateRemovalTasks = 32
 const placeBatchSize = 64
 const placedBytesMax = 64 * 1024
 const peekBytesMax = 4 * 1024 * 1024
@@ -168,14 +170,15 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
     )
     return join(spool, trancheId, String(taskIndex))
   }
-  const small = openSmallFiles(root, (cause) => {
+  const onLost = (cause: unknown): void => {
     logger?.warn(
       'the small-file thread has exited; staging small files is slower until the next restart',
       {
         why: messageOf(cause),
       },
     )
-  })
+  }
+  const [small, remover] = [openSmallFiles(root, onLost), openSmallFiles(root, onLost)]
   store.useSmallChunkWorker(small)
   /** Places the small files of a large tree and returns the remaining files. */
   const placeSmallOf = async (
@@ -272,16 +275,20 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
     },
     remove,
     async removeTasks(trancheId, tasks) {
-      for (let at = 0; at < tasks.length; at += removeBatchSize) {
-        const batch = tasks.slice(at, at + removeBatchSize)
-        for (const task of await small.remove(trancheId, batch)) {
+      const [thread, size] =
+        tasks.length < separateRemovalTasks
+          ? [small, removeBatchSize]
+          : [remover, separateRemovalTasks]
+      for (let at = 0; at < tasks.length; at += size) {
+        const batch = tasks.slice(at, at + size)
+        for (const task of await thread.remove(trancheId, batch)) {
           await remove(directoryOf(trancheId, task))
         }
       }
       await removeIfEmpty(root, trancheId)
     },
     async close() {
-      await small.close()
+      await Promise.all([small.close(), remover.close()])
       await root.close()
     },
   }

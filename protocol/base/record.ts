@@ -10,7 +10,7 @@ import { fromBase64, toBase64 } from './crypto.ts'
 
 /** Encodes null, booleans, finite numbers, strings, bigints, bytes, arrays and plain objects. */
 export function pack(value: unknown): string {
-  return JSON.stringify(tagged(value, 0))
+  return JSON.stringify(isPlain(value, 0) ? value : tagged(value, 0))
 }
 
 /** Decodes the output of `pack`. Throws on other text, which indicates a corrupt store. */
@@ -22,16 +22,30 @@ export function unpack(text: string): unknown {
 /** Detects cycles; real records nest only a few levels. */
 const depthMax = 64
 
+/** Returns whether a value is valid and needs no tags, which saves copying it. */
+function isPlain(value: unknown, depth: number): boolean {
+  if (typeof value === 'string' || typeof value === 'boolean' || value === null) return true
+  if (typeof value === 'number') return Number.isFinite(value) && !Object.is(value, -0)
+  if (typeof value !== 'object' || depth >= depthMax) return false
+  if (Array.isArray(value)) {
+    for (const item of value) if (!isPlain(item, depth + 1)) return false
+    return true
+  }
+  if (Object.getPrototypeOf(value) !== Object.prototype) return false
+  const members = value as Record<string, unknown>
+  for (const key in members) {
+    if (key[0] === '$' || key === '__proto__' || !isPlain(members[key], depth + 1)) return false
+  }
+  return true
+}
+
 function tagged(value: unknown, depth: number): unknown {
   switch (typeof value) {
     case 'string':
     case 'boolean':
       return value
     case 'number':
-      assert(
-        Number.isFinite(value) && !Object.is(value, -0),
-        `cannot store the number ${value} as JSON`,
-      )
+      if (!isPlain(value, depth)) assert(false, `cannot store the number ${value} as JSON`)
       return value
     case 'bigint':
       return { $n: value.toString() }
@@ -49,10 +63,11 @@ function taggedObject(value: object, depth: number): unknown {
   if (Array.isArray(value)) return Array.from(value, (item) => tagged(item, depth + 1))
   const prototype: unknown = Object.getPrototypeOf(value)
   assert(prototype === Object.prototype || prototype === null, 'only plain objects can be stored')
+  const members = value as Record<string, unknown>
   const copy: Record<string, unknown> = {}
-  for (const [key, member] of Object.entries(value)) {
+  for (const key of Object.keys(members)) {
     assert(key !== '__proto__', 'a record must not have the key __proto__')
-    copy[key.startsWith('$') ? `$${key}` : key] = tagged(member, depth + 1)
+    copy[key.startsWith('$') ? `$${key}` : key] = tagged(members[key], depth + 1)
   }
   return copy
 }

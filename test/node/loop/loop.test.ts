@@ -158,3 +158,42 @@ t('what tasks of a tranche bring about together is reported together', () => {
   )
   assert.equal([world.broken, world.failures], [[], []])
 })
+
+t('tasks that finish at a high rate share commits, but a request does not wait', () => {
+  const [, site] = federation(1)
+  const world = newWorld()
+  let timers: { readonly dueMs: number; readonly fn: () => void }[] = []
+  let batches = 0
+  let lastMs = 0
+  const loop = createLoop(site!.self, site!.tables, {
+    ...portsOf(world),
+    after(milliseconds, fn) {
+      const timer = { dueMs: world.nowMs + milliseconds, fn }
+      timers.push(timer)
+      return () => void (timers = timers.filter((other) => other !== timer))
+    },
+    writing() {
+      if (world.nowMs > lastMs) batches++
+      lastMs = world.nowMs
+    },
+  })
+  const job = '00'.repeat(6) as never
+  const finish = (tasks: number, gapMs: number): number => {
+    batches = 0
+    for (let task = 0; task < tasks; task++) {
+      world.nowMs += gapMs
+      const due = timers.filter(({ dueMs }) => dueMs <= world.nowMs)
+      timers = timers.filter((timer) => !due.includes(timer))
+      for (const { fn } of due) fn()
+      loop.push({ kind: 'resultTaken', job, task, tranche: 'a1'.repeat(8) as TrancheId })
+    }
+    return batches
+  }
+  assert.equal(finish(20, 1), 20)
+  assert.ok(finish(1_000, 1) < 60)
+  assert.equal(loop.idle(), false)
+  loop.push({ kind: 'cancelRequested', request: 'r', job })
+  assert.equal([loop.idle(), world.effects.at(-1)?.kind], [true, 'answer'])
+  assert.equal(finish(100, 30), 100)
+  assert.equal([world.broken, world.failures], [[], []])
+})
