@@ -33,7 +33,7 @@ import { hasPreface } from './foreign-scripts/variables.ts'
 import { hostLogin } from './host-logins.ts'
 import { createTaskDirectories, startName } from './job-directories.ts'
 import { localAccount } from './local-account.ts'
-import { scriptArguments } from './script-setup.ts'
+import { isBareCommand, scriptArguments } from './script-setup.ts'
 import { openStagingProgress } from './staging-progress.ts'
 import { taskEnvironmentOf, type TaskEnvironment } from './task-environment.ts'
 
@@ -174,6 +174,17 @@ async function environmentFor(
   return account ? { ...environment, mayLackHome: true } : environment
 }
 
+function commandOf(
+  { driver }: HostParts,
+  document: Work['document'],
+  environment: TaskEnvironment,
+): readonly string[] {
+  const args = scriptArguments(document, environment)
+  // Under a batch scheduler, the setup also rejects submissions.
+  if (driver.kind === 'embedded' && isBareCommand(document, environment)) return args
+  return [`./.gridnode/${startName(document)}`, ...args]
+}
+
 export async function submitTranche(
   parts: HostParts,
   id: TrancheId,
@@ -200,7 +211,7 @@ export async function submitTranche(
           taskIndex,
           directory: parts.workspace.directory(id, taskIndex),
         })),
-        command: [`./.gridnode/${startName(document)}`, ...scriptArguments(document, environment)],
+        command: commandOf(parts, document, environment),
         environment: variablesOf(work, environment, parts.site),
         resources: {
           coresPerTask: contract.cores,

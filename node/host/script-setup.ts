@@ -9,6 +9,7 @@ import { isPlainName } from '../../protocol/rules/jobs/job-variables.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { quote } from '../scheduler/processes/quote.ts'
 import { refuseSubmissions } from './foreign-scripts/own-job.ts'
+import { hasPreface } from './foreign-scripts/variables.ts'
 import type { TaskEnvironment } from './task-environment.ts'
 
 /** File name of the job script in `.gridnode` when a setup program takes its place. */
@@ -54,12 +55,11 @@ export function scriptFiles(
  * Returns whether the job is a command that needs no setup. It can then start without the shell
  * that runs its script, which takes as long to start as a short command.
  */
-export function isBareCommand(
-  { script, args, data }: Pick<JobDocument, 'script' | 'args' | 'data'>,
-  environment: TaskEnvironment,
-): boolean {
+export function isBareCommand(document: JobDocument, environment: TaskEnvironment): boolean {
+  const { script, args, data } = document
+  if (script !== commandScript || args.length === 0 || hasPreface(document)) return false
   // The script of a job with a data list may set GRIDNODE_INPUT.
-  if (script !== commandScript || args.length === 0 || data !== undefined) return false
+  if (data !== undefined) return false
   return environment.special.size === 0 && setupLines(environment).length === 0
 }
 
