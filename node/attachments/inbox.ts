@@ -45,6 +45,25 @@ const bytesTotalMax = 16 * 1024 * 1024
 
 export function openInbox(store: ChunkStore, counters: Counters): Inbox {
   const peers = openByteCache<string, Chunks>(bytesTotalMax)
+  /** Many tasks of an array often return the same tree at once. */
+  const storing = new Map<string, Promise<boolean>>()
+
+  async function storeTree(from: string, wanted: WantedTree): Promise<boolean> {
+    const { treeHash, owner, bytesMax = Infinity } = wanted
+    const buffered = peers.get(from)
+    const tree = buffered && treeIn(buffered, treeHash)
+    if (!tree || sizeOf(tree.manifest) > bytesMax) return false
+    const { manifest, chunks } = tree
+    let isComplete = true
+    for (const [hash, length] of chunksOf(manifest)) {
+      const bytes = buffered.get(hash)
+      if (bytes?.length === length) chunks.set(hash, bytes)
+      else isComplete = false
+    }
+    await storePacked(store, { treeHash, manifest, chunks }, owner)
+    return isComplete
+  }
+
   return {
     receive(from, body) {
       const chunks = decodeAttachment(body)
@@ -57,18 +76,11 @@ export function openInbox(store: ChunkStore, counters: Counters): Inbox {
       peers.set(from, buffered, buffered.bytes())
     },
     has: (from, treeHash) => peers.get(from)?.get(treeHash) !== undefined,
-    async store(from, { treeHash, owner, bytesMax = Infinity }) {
-      const buffered = peers.get(from)
-      const tree = buffered && treeIn(buffered, treeHash)
-      if (!tree || sizeOf(tree.manifest) > bytesMax) return false
-      const { manifest, chunks } = tree
-      let isComplete = true
-      for (const [hash, length] of chunksOf(manifest)) {
-        const bytes = buffered.get(hash)
-        if (bytes?.length === length) chunks.set(hash, bytes)
-        else isComplete = false
-      }
-      await storePacked(store, { treeHash, manifest, chunks }, owner)
+    async store(from, wanted) {
+      const key = `${from} ${wanted.treeHash} ${wanted.owner} ${wanted.bytesMax}`
+      const stored = storing.get(key) ?? storeTree(from, wanted).finally(() => storing.delete(key))
+      storing.set(key, stored)
+      const isComplete = await stored
       if (isComplete) counters.add('attachedTreesUsed')
       return isComplete
     },

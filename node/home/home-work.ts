@@ -83,6 +83,8 @@ export async function fetchResult(
       await retainTree(parts.store, treeHash, owner)
     } else if (defer) {
       if (!(await parts.inbox.store(host, { treeHash, owner }))) return defer()
+      const bytesTotal = known?.report?.tree_bytes ?? 0
+      parts.onProgress(job, host, { bytesDone: bytesTotal, bytesTotal, mismatches: 0 })
     } else {
       await fetchTree({
         source: {

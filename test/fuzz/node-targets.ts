@@ -5,6 +5,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { endpoints } from '../../node/api/endpoints/table.ts'
+import { decodeAttachment, encodeAttachment } from '../../node/attachments/format.ts'
 import { ConfigProblem, parseConfig } from '../../node/config/config.ts'
 import { configText } from '../../node/config/text.ts'
 import { tomlLines } from '../../node/config/toml-lines.ts'
@@ -135,6 +136,17 @@ const frames = (corpus: Corpus): Target[] => [
     check(input) {
       const read = onlyThrows(() => decodeRequest(input), isStaging)
       if (read) same(encodeRequest(read), input)
+    },
+  },
+  {
+    name: 'attachments',
+    cost: 1,
+    bytes: true,
+    seeds: () => [latin1(encodeAttachment([Buffer.from('abc'), Buffer.alloc(300, 1)]))],
+    check(input) {
+      const bytes = Buffer.from(input, 'latin1')
+      const chunks = decodeAttachment(bytes)
+      if (chunks) same(latin1(encodeAttachment(chunks)), latin1(bytes))
     },
   },
   {
