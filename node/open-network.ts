@@ -2,7 +2,7 @@
 
 import type { SiteName } from '../protocol/base/ids.ts'
 import type { Tables } from '../protocol/base/tables.ts'
-import { judgeGossip } from '../protocol/machine/federation/gossip.ts'
+import { isForwarded, judgeGossip } from '../protocol/machine/federation/gossip.ts'
 import type { Self } from '../protocol/machine/model/tables.ts'
 import type { Inbox } from './attachments/inbox.ts'
 import type { Config } from './config/config.ts'
@@ -64,8 +64,9 @@ function validateGossip(
 ): GossipVerdict {
   const now = { nowEpochMs: clock.now() }
   const judged = judgeGossip(viewOf(loop.tables), self, { ...received, ...now })
-  if (judged.verdict === 'accept') loop.push(judged.event)
-  return judged.verdict
+  if (judged.verdict !== 'accept') return judged.verdict
+  loop.push(judged.event)
+  return isForwarded(judged) ? 'accept' : 'keep'
 }
 
 async function admit(watchers: Watchers, loop: Loop, encoded: string): Promise<string> {

@@ -155,7 +155,7 @@ export function perform(parts: PerformParts, effect: Effect): void {
       })
     }
     case 'publishOffer':
-      return parts.network.publish('offers', effect.note)
+      return parts.network.publish('offers', effect.note, { isFlooded: effect.isFlooded })
     case 'publishCall':
       return parts.network.publish('announcements', effect.note)
     case 'connectMembers':

@@ -35,6 +35,9 @@ export interface AssembleOptions {
   readonly bounds: NetBounds
 }
 
+/** libp2p closes a socket after two minutes of silence, which a slow request must not cause. */
+const muxerKeepAliveMs = 90_000
+
 const socketOptions = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 30_000 }
 
 /**
@@ -50,6 +53,7 @@ export function stackOf(bounds: NetBounds) {
     connectionEncrypters: [noise(), tls()],
     streamMuxers: [
       yamux({
+        keepAliveInterval: muxerKeepAliveMs,
         streamOptions: {
           maxStreamWindowSize: bounds.streamWindowBytes,
           maxReadBufferLength: 2 * bounds.streamWindowBytes,

@@ -4,17 +4,18 @@
 // Invariants: each message is signed by its author, who is a member. Size and rate are bounded per
 // author. Only members can open a gossip stream. Some library defaults are overridden: sites behind
 // one address lose no score, publishing without subscribers is not an error, and local messages go
-// to the mesh instead of all peers.
+// to the mesh unless the caller floods them.
 
 import {
   gossipsub,
   StrictSign,
   TopicValidatorResult,
   type GossipSub,
+  type GossipsubOpts,
   type Message,
 } from '@chainsafe/libp2p-gossipsub'
 import { assert } from '../../protocol/base/assert.ts'
-import { sha256 } from '../../protocol/base/crypto.ts'
+import { sha256, sha256Hex } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { clock } from '../system/clock.ts'
@@ -22,7 +23,7 @@ import type { Counters } from '../system/counters.ts'
 import { messageOf } from '../system/failure.ts'
 import { crash, failure } from './failure.ts'
 import { textOf } from './frames.ts'
-import type { GossipTopic, GossipVerdict, LogLevel } from './interface.ts'
+import type { GossipTopic, GossipVerdict, LogLevel, Network } from './interface.ts'
 import type { NetBounds } from './limits.ts'
 import type { Members } from './members.ts'
 import { openRate, type Rate } from './rate.ts'
@@ -45,6 +46,8 @@ export interface GossipOptions {
   readonly bounds: NetBounds
   readonly counters: Counters
   onGossip(topic: GossipTopic, from: SiteName, text: string): GossipVerdict
+  /** Called with the peer id whenever gossip data arrives from a member. */
+  onData(id: string): void
   log(level: LogLevel, text: string, fields: Record<string, unknown>): void
 }
 
@@ -58,6 +61,13 @@ function messageId(message: Message): Uint8Array {
   return sha256(message.topic, author, message.data).subarray(0, 20)
 }
 
+/**
+ * Identifies a copy of a message that was already verified, so that its signature is not verified
+ * again. gossipsub stores this id only for a valid signature.
+ */
+const copyId: GossipsubOpts['fastMsgIdFn'] = ({ signature = '', from = '', data = '' }) =>
+  sha256Hex(signature, from, data)
+
 /** Only invalid messages lower a peer's score. The other rules are meant for open networks. */
 const topicScore = {
   topicWeight: 1,
@@ -66,8 +76,9 @@ const topicScore = {
   meshMessageDeliveriesWeight: 0,
   meshFailurePenaltyWeight: 0,
   invalidMessageDeliveriesWeight: -1,
-  invalidMessageDeliveriesDecay: 0.7,
+  invalidMessageDeliveriesDecay: 0.2,
 }
+const scoreDecayMs = 5_000
 
 /**
  * Creates the gossipsub service. It rejects peers that are not members or exceed the rate limit.
@@ -86,7 +97,7 @@ export function gossipService(options: GossipOptions): (components: Components) 
         return
       }
       const count = (bytes: number): void => {
-        if (flow.allow(id, bytes)) return
+        if (flow.allow(id, bytes)) return options.onData(id)
         counters.add('gossipFloods')
         connection.abort(failure('refused', 'gossip rate limit exceeded'))
       }
@@ -105,9 +116,15 @@ export function gossipService(options: GossipOptions): (components: Components) 
     emitSelf: false,
     tagMeshPeers: false,
     doPX: false,
-    // Message ids are announced to six peers outside the mesh, not to a fraction of all peers.
+    heartbeatInterval: bounds.gossipHeartbeatMs,
+    // A message id is announced once, to six peers outside the mesh, not to a fraction of all.
     gossipFactor: 0,
+    mcacheGossip: 1,
+    mcacheLength: 3,
+    // An IDONTWANT costs as much as the small duplicate that it might prevent.
+    idontwantMinDataSize: Infinity,
     msgIdFn: messageId,
+    fastMsgIdFn: copyId,
     allowedTopics: names,
     maxInboundDataLength: bounds.gossipRpcBytes,
     maxOutboundBufferSize: bounds.gossipRpcBytes,
@@ -121,6 +138,7 @@ export function gossipService(options: GossipOptions): (components: Components) 
       maxPeerInfos: 1,
     },
     scoreParams: {
+      decayInterval: scoreDecayMs,
       IPColocationFactorWeight: 0,
       behaviourPenaltyThreshold: 6,
       topics: Object.fromEntries(names.map((name) => [name, topicScore])) as never,
@@ -152,18 +170,25 @@ export function gossipService(options: GossipOptions): (components: Components) 
 
 const results: Readonly<Record<GossipVerdict, TopicValidatorResult>> = {
   accept: TopicValidatorResult.Accept,
+  keep: TopicValidatorResult.Ignore,
   ignore: TopicValidatorResult.Ignore,
   reject: TopicValidatorResult.Reject,
 }
 
 export interface Gossip {
-  publish(topic: GossipTopic, text: string): void
+  publish: Network['publish']
 }
 
 /** Subscribes to the federation's topics. A message is relayed only after it has been validated. */
 export function openGossip(pubsub: GossipSub, options: GossipOptions): Gossip {
   const { counters, log, members } = options
   const encoder = new TextEncoder()
+  // The library documents the options of `publish`, but its exported interface omits them.
+  const publish: (
+    name: string,
+    bytes: Uint8Array,
+    options: { readonly floodPublish: boolean },
+  ) => ReturnType<GossipSub['publish']> = pubsub.publish.bind(pubsub)
 
   function validate(topic: GossipTopic, rate: Rate, message: Message): GossipVerdict {
     if (message.type !== 'signed') return 'reject'
@@ -207,10 +232,10 @@ export function openGossip(pubsub: GossipSub, options: GossipOptions): Gossip {
     pubsub.subscribe(name)
   }
   return {
-    publish(topic, text) {
+    publish(topic, text, { isFlooded } = { isFlooded: false }) {
       const bytes = encoder.encode(text)
       assert(bytes.byteLength <= topicBytes[topic], 'gossip must not exceed limits.offerBytes')
-      pubsub.publish(topicName(options.federation, topic), bytes).then(
+      publish(topicName(options.federation, topic), bytes, { floodPublish: isFlooded }).then(
         ({ recipients }) => counters.add('gossipSent', recipients.length),
         (error: unknown) => {
           counters.add('gossipSendFailed')

@@ -17,8 +17,11 @@ export interface Member {
 
 export type GossipTopic = 'offers' | 'announcements'
 
-/** accept: relayed; ignore: dropped; reject: dropped, and the relaying peer loses score. */
-export type GossipVerdict = 'accept' | 'ignore' | 'reject'
+/**
+ * accept: relayed; keep: used but not relayed; ignore: dropped; reject: dropped, and the relaying
+ * peer loses score.
+ */
+export type GossipVerdict = 'accept' | 'keep' | 'ignore' | 'reject'
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error'
 
@@ -84,7 +87,8 @@ export interface Network {
   acceptsAttachments(site: SiteName): boolean
   /** Sends an attachment in order with the messages, if the site accepts it. It may be lost. */
   attach(to: SiteName, body: Uint8Array): void
-  publish(topic: GossipTopic, text: string): void
+  /** A flooded message is sent to every neighbor instead of only to the gossip mesh. */
+  publish(topic: GossipTopic, text: string, options?: { readonly isFlooded: boolean }): void
   request(
     to: SiteName,
     text: string,

@@ -19,6 +19,12 @@ export const netBounds = {
   /** With many links, each is checked less often: at most 200 links per second. */
   heartbeatMsPerLink: 5,
   heartbeatsMissedMax: 4,
+  /**
+   * With many links, pings start later on a link whose last message was received, not sent. The
+   * maximum exceeds the default interval between a site's offers, which then replace the pings.
+   */
+  quietMsPerLink: 1_000,
+  quietMsMax: 30_000,
   /** A larger clock offset is logged. */
   clockOffMs: 5_000,
 
@@ -86,6 +92,8 @@ export const netBounds = {
   joinsPerMinute: 60,
 
   // Gossip.
+  /** Interval at which the mesh is repaired and the ids of recent messages are announced. */
+  gossipHeartbeatMs: 5_000,
   gossipRpcBytes: 4 * mebibyte,
   gossipBytesPerMinutePerPeer: 128 * mebibyte,
 } as const

@@ -4,7 +4,8 @@
 // Invariants: a closed link stays closed, and `onEnd` is called once. Queued messages are then
 // lost, and the sender's state machine resends them. A peer is dead if it has neither sent nor read
 // a byte in `heartbeatsMissedMax` consecutive rounds. Rounds are counted instead of seconds, so
-// that a busy event loop has had the opportunity to read.
+// that a busy event loop has had the opportunity to read. The first silent rounds of an unused link
+// are not counted [LINK-5].
 
 import type { Connection } from '@libp2p/interface'
 import { assert } from '../../protocol/base/assert.ts'
@@ -38,8 +39,13 @@ export interface Link {
   send(text: string): 'queued' | 'full'
   /** Sends an attachment in order with the messages, unless a backlog of them is waiting. */
   attach(body: Uint8Array): void
-  /** Runs one round of dead-peer detection. */
-  heartbeat(): void
+  /** Records that the peer has sent data on another stream. */
+  noteAlive(): void
+  /**
+   * Runs one round of dead-peer detection. The peer may be silent for `quietRounds` without a ping,
+   * unless a message was sent to it during the silence.
+   */
+  heartbeat(quietRounds: number): void
   end(reason: Error): void
 }
 
@@ -65,8 +71,13 @@ export function openLink(options: LinkOptions): Link {
   let pumping = false
   let isClosed = false
   let progressSeen = 0
+  let progressAtSend = -1
+  let otherProgress = 0
+  let quiet = 0
   let missed = 0
   let usedMs = clock.monotonicMs()
+
+  const progressNow = (): number => pipe.progress() + otherProgress
 
   function end(reason: Error): void {
     if (isClosed) return
@@ -160,6 +171,7 @@ export function openLink(options: LinkOptions): Link {
       counters.add('messagesSent')
       counters.add('messageBytesSent', bytes)
       usedMs = clock.monotonicMs()
+      progressAtSend = progressNow()
       enqueue(frameOf(frameKind.text, text))
       return 'queued'
     },
@@ -171,12 +183,18 @@ export function openLink(options: LinkOptions): Link {
       counters.add('attachmentBytesSent', body.length)
       enqueue(frameOf(frameKind.attachment, body))
     },
-    heartbeat() {
+    noteAlive: () => void (otherProgress += 1),
+    heartbeat(quietRounds) {
       if (isClosed) return
-      const progress = pipe.progress()
+      const progress = progressNow()
       if (progress !== progressSeen) {
         progressSeen = progress
+        quiet = 0
         missed = 0
+        return
+      }
+      if (missed === 0 && quiet < quietRounds && progress !== progressAtSend) {
+        quiet += 1
         return
       }
       missed += 1

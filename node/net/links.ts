@@ -18,6 +18,7 @@ import { codeOf, messageOf } from '../system/failure.ts'
 import { version } from '../system/version.ts'
 import { failure } from './failure.ts'
 import { frameKind, frameOf, readText } from './frames.ts'
+import { openHeartbeats } from './heartbeats.ts'
 import type { LogLevel } from './interface.ts'
 import type { NetBounds } from './limits.ts'
 import { openLink, type Hello, type Link } from './link.ts'
@@ -74,8 +75,6 @@ interface Peer {
   unlinkedSinceMs: number
   version: string | undefined
   clockAheadMs: number
-  /** When the next heartbeat is due. */
-  heartbeatMs: number
   opening: Opening | undefined
   redial: Timer | undefined
   failures: number
@@ -152,20 +151,10 @@ export function openLinks(options: LinksOptions): Links {
       frameKind.hello,
       JSON.stringify({ incarnation, opens, clockMs: clock.now(), version, attachments: 1 }),
     )
-  let heartbeatEveryMs = bounds.heartbeatMs
-  // Heartbeats are staggered, so that a thousand pings are not sent simultaneously.
-  const heartbeats = clock.every(Math.ceil(bounds.heartbeatMs / 20), () => {
-    const nowMs = clock.monotonicMs()
-    let links = 0
-    for (const peer of peers.values()) {
-      if (!peer.link) continue
-      links += 1
-      if (nowMs < peer.heartbeatMs) continue
-      peer.heartbeatMs = nowMs + heartbeatEveryMs
-      peer.link.heartbeat()
-    }
-    heartbeatEveryMs = Math.max(bounds.heartbeatMs, links * bounds.heartbeatMsPerLink)
-    closeIdle(nowMs)
+  const heartbeats = openHeartbeats({
+    bounds,
+    links: () => [...peers.values()].flatMap(({ link }) => link ?? []),
+    onRound: () => closeIdle(clock.monotonicMs()),
   })
 
   /**
@@ -195,7 +184,6 @@ export function openLinks(options: LinksOptions): Links {
         unlinkedSinceMs: clock.monotonicMs(),
         version: undefined,
         clockAheadMs: 0,
-        heartbeatMs: 0,
         opening: undefined,
         redial: undefined,
         failures: 0,
@@ -227,7 +215,6 @@ export function openLinks(options: LinksOptions): Links {
     peer.unreachableTimer = undefined
     const site = peer.known.site
     peer.linkedMs = clock.monotonicMs()
-    peer.heartbeatMs = peer.linkedMs + entropy.jitter(heartbeatEveryMs / 2, 1_000)
     peer.link = openLink({
       connection,
       pipe,

@@ -42,7 +42,8 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
 
   const { announce = [], federation } = options
   const onGossip = options.onGossip.bind(options)
-  const gossipOptions = { federation, selfId, members, bounds, counters, onGossip, log }
+  const onData = (id: string): void => links.get(id)?.noteAlive()
+  const gossipOptions = { federation, selfId, members, bounds, counters, onGossip, onData, log }
   const unauthenticatedAllowed = options.onJoin !== undefined
   const connectionLimits = openConnectionLimits({
     members,
@@ -179,7 +180,7 @@ function networkOf(parts: Parts, gossip: Gossip, onPeer: NetworkOptions['onPeer'
       const link = linkTo(members, links, to)
       if (link?.remote.attachments === 1) link.attach(body)
     },
-    publish: (topic, text) => gossip.publish(topic, text),
+    publish: (topic, text, options) => gossip.publish(topic, text, options),
     ...clientOf(parts),
     counters: () => ({
       ...counters.all(),

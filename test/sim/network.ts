@@ -9,6 +9,8 @@ import type { VirtualTime } from './virtual-time.ts'
 export interface Gossip {
   readonly topic: GossipTopic
   readonly note: string
+  /** [GOSSIP-3] The author sends it to every member, and no member forwards it. */
+  readonly isFlooded?: boolean
 }
 
 /** What the network needs of a process. */

@@ -41,6 +41,11 @@ export function judgeGossip(
     : judgeCall(view, self, message)
 }
 
+/** [GOSSIP-3] Returns whether an accepted note is forwarded. */
+export function isForwarded({ event }: Extract<GossipJudgement, { verdict: 'accept' }>): boolean {
+  return event.kind !== 'offerHeard' || event.kept.offer.flooded !== 1
+}
+
 function judgeOffer(view: View<CoreTables>, self: Self, message: GossipMessage): GossipJudgement {
   const considered = considerOffer(message.note, offerContext(view, self, message.nowEpochMs))
   if (considered.ok) {

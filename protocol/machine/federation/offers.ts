@@ -40,6 +40,8 @@ import { change, count, setTimer, type Turn } from '../model/turn.ts'
 /** [DIRECTORY-3] Minimum interval between two offers of a site: absolute, and per member. */
 const offerGapMs = 500
 const offerGapMsPerMember = 20
+const loadGapMsPerMember = 100
+const loadGapMsMax = 5_000
 const heartbeatMsPerMember = 500
 const heartbeatMsMax = 3_600_000
 /** Number of heartbeat intervals for which an offer stays valid. */
@@ -74,8 +76,9 @@ export function refreshOffer(turn: Turn): boolean {
     return grows
   }
   // Changes are batched, so that a busy site does not flood the federation.
-  if (last && now < last.publishedEpochMs + last.pace.gapMs) {
-    setTimer(turn, 'offer/own', last.publishedEpochMs + last.pace.gapMs)
+  const earliest = last ? last.publishedEpochMs + gapBefore(turn, drafted, last.pace) : now
+  if (now < earliest) {
+    setTimer(turn, 'offer/own', earliest)
     return grows
   }
   const pace = paceOf(turn)
@@ -94,9 +97,29 @@ export function refreshOffer(turn: Turn): boolean {
   view.put('offerSequence', 'own', sequence)
   view.put('offerState', 'own', { publishedEpochMs: now, digest, pace })
   const hasGrown = storeOffer(turn, note)
-  turn.effects.push({ kind: 'publishOffer', note })
+  turn.effects.push({ kind: 'publishOffer', note, isFlooded: offer.flooded === 1 })
   setTimer(turn, 'offer/own', Math.min(hourMs, now + pace.heartbeatMs))
   return hasGrown || grows
+}
+
+/**
+ * [DIRECTORY-3] Returns the minimum interval between the last offer and `next`. Jobs wait for free
+ * capacity and for new terms, but not for other changes of the load.
+ */
+function gapBefore({ view, self }: Turn, next: ClusterOffer, pace: Pace): number {
+  const last = view.get('offers', self.site)?.offer
+  if (!last || pace.loadGapMs === pace.gapMs) return pace.gapMs
+  const hasMoreFree =
+    next.cores_free > last.cores_free ||
+    next.memory_mib_free > last.memory_mib_free ||
+    (next.gpus_free ?? 0) > (last.gpus_free ?? 0)
+  return hasMoreFree || termsOf(next) !== termsOf(last) ? pace.gapMs : pace.loadGapMs
+}
+
+/** Returns the fields whose change makes a site eligible or ineligible for jobs, as a string. */
+function termsOf(offer: ClusterOffer): string {
+  const { cores_total, cores_per_task_max, walltime_seconds_max, tariff, addresses } = offer
+  return [cores_total, cores_per_task_max, walltime_seconds_max, tariff, ...addresses].join()
 }
 
 /** [PRICE-5] [GUEST-4] Returns when time-of-day rules next change the offer. */
@@ -125,8 +148,10 @@ function paceOf({ view, self }: Turn): Pace {
   const { heartbeatMs: configured, validSeconds } = self.offers
   const shared = Math.min(members * heartbeatMsPerMember, heartbeatMsMax)
   const heartbeatMs = Math.max(configured, shared)
+  const gapMs = Math.max(offerGapMs, members * offerGapMsPerMember)
   return {
-    gapMs: Math.max(offerGapMs, members * offerGapMsPerMember),
+    gapMs,
+    loadGapMs: Math.max(gapMs, Math.min(members * loadGapMsPerMember, loadGapMsMax, heartbeatMs)),
     heartbeatMs,
     validSeconds:
       heartbeatMs > configured
@@ -151,6 +176,7 @@ function draftOffer(turn: Turn): ClusterOffer | undefined {
     sequence: 1,
     at: 0,
     valid_seconds: self.offers.validSeconds,
+    ...(isMesh(turn) && { flooded: 1 }),
     addresses: view.get('addresses', 'own') ?? [],
     scheduler: self.scheduler,
     memory_mib_total: capacity.memoryMibTotal,

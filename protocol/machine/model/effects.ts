@@ -139,7 +139,8 @@ export type Effect =
       readonly site: SiteName
       readonly places: readonly string[]
     }
-  | { readonly kind: 'publishOffer'; readonly note: string }
+  /** Publish by gossip. [GOSSIP-3] A flooded offer is sent to every linked member. */
+  | { readonly kind: 'publishOffer'; readonly note: string; readonly isFlooded: boolean }
   /** Send a call for bids to every member, by gossip. */
   | { readonly kind: 'publishCall'; readonly note: string }
   /** Reconnect, because the member list or an address has changed. */

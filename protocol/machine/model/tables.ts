@@ -327,6 +327,8 @@ export type LocalCapacity = Pick<
 /** How often a site publishes its offer. */
 export interface Pace {
   readonly gapMs: number
+  /** The minimum interval before an offer with no more free capacity and the same terms. */
+  readonly loadGapMs: number
   readonly heartbeatMs: number
   readonly validSeconds: number
 }

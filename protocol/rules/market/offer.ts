@@ -61,6 +61,8 @@ export const offerShape = openRecord({
   sequence: integer({ min: 1, max: Number.MAX_SAFE_INTEGER }),
   at: count(),
   valid_seconds: integer({ min: 1, max: 86_400 }),
+  /** [GOSSIP-3] 1 if the site sends the offer to every member itself, so it is not forwarded. */
+  flooded: optional(integer({ min: 0, max: 1 })),
   addresses: list(text({ bytesMax: 256 }), { max: 16 }),
   scheduler: text({ bytesMax: 32 }),
   cores_total: count(),

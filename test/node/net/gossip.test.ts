@@ -53,14 +53,20 @@ t('gossip of each site reaches all others, on both topics, never its author', as
   for (const site of sites) assert.ok(site.gossip.every((entry) => entry.from !== site.name))
 })
 
-t('what is rejected or ignored is not relayed', async (ctx) => {
+t('what is rejected, ignored or only kept is not relayed', async (ctx) => {
   // b is between a and c, which do not know how to reach each other.
   const seen: string[] = []
   const a = await startSite(ctx, 'a.example')
   const b = await startSite(ctx, 'b.example', {
     onGossip: (_topic, _from, text) => {
       seen.push(text)
-      return text === 'bad' ? 'reject' : text === 'late' ? 'ignore' : 'accept'
+      return text === 'bad'
+        ? 'reject'
+        : text === 'late'
+          ? 'ignore'
+          : text === 'kept'
+            ? 'keep'
+            : 'accept'
     },
   })
   const c = await startSite(ctx, 'c.example')
@@ -80,9 +86,10 @@ t('what is rejected or ignored is not relayed', async (ctx) => {
   })
   a.network.publish('offers', 'bad')
   a.network.publish('offers', 'late')
+  a.network.publish('offers', 'kept')
   a.network.publish('offers', 'good')
   await eventually(() => texts(c).includes('good') && seen.includes('bad') && seen.includes('late'))
-  assert.ok(!texts(c).includes('bad') && !texts(c).includes('late'))
+  assert.ok(['bad', 'late', 'kept'].every((text) => !texts(c).includes(text)))
   assert.ok(
     c.gossip.every((entry) => entry.from === a.name),
     'the author, not the relay',
@@ -266,4 +273,13 @@ t('twelve sites behind one address gossip to all', async (ctx) => {
       'offers',
     )
   }
+  // [GOSSIP-3] The mesh has fewer peers than there are sites, so only flooding reaches them all.
+  const [author, ...others] = sites as [Site, ...Site[]]
+  const sent = (): number => author.network.counters()['gossipSent'] ?? 0
+  await eventually(async () => {
+    const before = sent()
+    author.network.publish('offers', `flooded ${before}`, { isFlooded: true })
+    await eventually(() => sent() > before)
+    return sent() - before === others.length
+  })
 })

@@ -166,6 +166,21 @@ t('a link that carries nothing is not taken for dead', async (ctx) => {
   assert.ok(a.network.isUp(b.name))
 })
 
+t('[LINK-5] a quiet link is not pinged until a message goes unanswered', async (ctx) => {
+  const quiet = { heartbeatMs: 20, quietMsPerLink: 3_600_000, quietMsMax: 3_600_000 }
+  const passive = { heartbeatMs: 3_600_000 }
+  const a = await startSite(ctx, 'a.example', { bounds: quiet })
+  const b = await startSite(ctx, 'b.example', { bounds: passive })
+  // Its pings show that rounds are passing.
+  const c = await startSite(ctx, 'c.example', { bounds: { heartbeatMs: 20 } })
+  await federate([a, b])
+  await federate([c, await startSite(ctx, 'd.example', { bounds: passive })])
+  const pings = (site: Site): number => site.network.counters()['heartbeatsSent'] ?? 0
+  await eventually(() => pings(c) >= 10)
+  assert.equal(pings(a), 0)
+  await eventually(() => a.network.send(b.name, 'hello') === 'queued' && pings(a) > 0)
+})
+
 t('of very many links each is asked less often whether it lives', async (ctx) => {
   const [few, many] = [{ heartbeatMs: 100 }, { heartbeatMs: 100, heartbeatMsPerLink: 3_600_000 }]
   const a = await startSite(ctx, 'a.example', { bounds: many })

@@ -38,6 +38,8 @@ const never = 3_600_000
 export const patientBounds: NetBounds = {
   ...netBounds,
   heartbeatsMissedMax: 1_000_000,
+  quietMsMax: 0,
+  gossipHeartbeatMs: 1_000,
   handshakeMs: never,
   connectMs: never,
   dialMs: never,

@@ -5,6 +5,7 @@
 // How gossip is counted: every site has `meshDegree` neighbours in a random mesh, and passes each
 // note that is new to it on to all of them but the one that it came from and the author; so a note
 // is sent about (meshDegree - 1) times for each site. A copy costs its text and `gossipFrameBytes`.
+// A flooded offer is sent once to each site [GOSSIP-3].
 // What the library says beside it to keep the mesh alive is not simulated.
 
 import type { GossipTopic } from '../../../protocol/machine/federation/gossip.ts'
@@ -121,12 +122,20 @@ export function meshNetwork(options: MeshOptions): MeshNetwork {
       arrives.set(key, at)
       time.after(at - time.now(), () => endpoints.get(to)?.received(from, encoded))
     },
-    publish(from, { topic, note }) {
+    publish(from, { topic, note, isFlooded }) {
       if (!gossips) return
       published.set(topic, (published.get(topic) ?? 0) + 1)
       const author = indexOf.get(from)!
       const bytes = Buffer.byteLength(note) + gossipFrameBytes
       const kind = `gossip ${topic}`
+      if (isFlooded) {
+        for (const at of names.keys()) {
+          if (at === author) continue
+          count(kind, bytes)
+          time.after(chance.between(...delayMs), () => options.heard(at, from, topic, note))
+        }
+        return
+      }
       const seen = new Uint8Array(names.length)
       const pass = (at: number, before: number): void => {
         seen[at] = 1

@@ -144,8 +144,10 @@ function perform(machine: Machine, process: Process, effect: Effect): void {
       world.log(machine, `tells ${effect.to} ${summaryOf(effect.message)}`)
       return world.network.send(identity.site, effect.to, encoded)
     }
-    case 'publishOffer':
-      return world.network.publish(identity.site, { topic: 'offers', note: effect.note })
+    case 'publishOffer': {
+      const { note, isFlooded } = effect
+      return world.network.publish(identity.site, { topic: 'offers', note, isFlooded })
+    }
     case 'publishCall':
       world.log(machine, 'calls everybody')
       return world.network.publish(identity.site, { topic: 'announcements', note: effect.note })
