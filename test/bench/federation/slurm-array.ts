@@ -1,144 +1,84 @@
-// Arrays of tasks that do nothing: through gridnode to one Slurm against the same array given to
-// that Slurm itself, and how often Slurm is asked meanwhile.
-//
-//   GRIDNODE_BENCH_TASKS=10000   so many tasks of an array instead of 1,000
+// Measures an array of tasks that do nothing on one Slurm cluster, from `submit --wait` to its exit,
+// against `sbatch --array` on the same cluster. It runs twice: with a Slurm that is tuned to start
+// jobs without delay, which is the best case for sbatch, and with Slurm's default scheduling.
 
-import { spawnSync } from 'node:child_process'
-import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { JobSummary } from '../../../node/http/api/jobs.ts'
-import { openFederation } from '../../e2e/federation.ts'
-import { submit } from '../../e2e/jobs.ts'
-import type { Site } from '../../e2e/site.ts'
-import { eventually } from '../../harness.ts'
-import { slurmMissing, startSlurmCluster } from '../../real/slurm-cluster.ts'
+import { eventually, type Context } from '../../harness.ts'
+import { slurmBin, slurmMissing, startSlurmCluster } from '../../real/slurm-cluster.ts'
 import { benchContext } from '../context.ts'
 import { paired, rateFigure, seconds, type Figure } from '../results.ts'
+import { command, openSites } from './sites.ts'
 
 const tasks = Number(process.env['GRIDNODE_BENCH_TASKS'] ?? 1_000)
+const rounds = Number(process.env['GRIDNODE_BENCH_ROUNDS'] ?? 2)
 const slots = 64
 
-/** The commands, each of which notes that it was called. */
-function countedCommands(directory: string, log: string): string {
-  mkdirSync(directory)
-  for (const name of ['sbatch', 'squeue', 'scancel', 'sinfo', 'scontrol']) {
-    const path = join(directory, name)
-    const noted = `echo "$(date +%s) ${name}" >>${log}`
-    writeFileSync(path, `#!/bin/sh\n${noted}\nexec /usr/bin/${name} "$@"\n`)
-    chmodSync(path, 0o755)
-  }
-  return directory
-}
-
-/** The most queries of one minute, and of how many minutes. */
-function queriesPerMinute(log: string): { most: number; minutes: number } {
-  if (!existsSync(log)) return { most: 0, minutes: 0 }
-  const minutes = new Map<number, number>()
-  for (const line of readFileSync(log, 'utf8').trim().split('\n')) {
-    const [at = '0', name] = line.split(' ')
-    if (name !== 'squeue') continue
-    const minute = Math.floor(Number(at) / 60)
-    minutes.set(minute, (minutes.get(minute) ?? 0) + 1)
-  }
-  return { most: Math.max(0, ...minutes.values()), minutes: minutes.size }
-}
-
-/** Asked by its summary: all tasks listed each time is work that nobody has with sbatch. */
-async function over(site: Site, job: string): Promise<JobSummary> {
-  return await eventually(
-    async () => {
-      const jobs = await site.client.get<JobSummary[]>('/v1/jobs', { state: 'ended' })
-      return jobs.find((one) => one.job === job)
-    },
-    { timeoutSeconds: 3_600, what: 'the array has ended' },
-  )
-}
-
-export async function arrayFigures(): Promise<Figure[]> {
+export async function figures(_: Context, program: string): Promise<Figure[]> {
   if (slurmMissing().length > 0) {
-    console.log(`arrays: skipped, Slurm is not installed (${slurmMissing().join(', ')})`)
+    console.log(`slurm-array: skipped, Slurm is not installed (${slurmMissing().join(', ')})`)
     return []
   }
-  const ctx = benchContext()
-  try {
-    const nodes = [{ name: 'n1', cpus: slots }]
-    const cluster = await startSlurmCluster(ctx.tmp(), { nodes })
-    ctx.after(() => cluster.stop())
-    const directory = ctx.tmp()
-    const log = join(directory, 'queries')
-    const bin = countedCommands(join(directory, 'bin'), log)
-    const {
-      sites: [home],
-    } = await openFederation(ctx, {
-      sites: [
-        {
-          name: 'slurm.example',
-          scheduler: 'slurm',
-          set: {
-            'scheduler.conf': `"${cluster.confPath}"`,
-            'scheduler.bin': `"${bin}"`,
-            'market.queue_ahead': '1.0',
-            'log.level': '"warn"',
-          },
-        },
-      ],
-    })
-    const script = '#!/bin/sh\nexit 0\n'
-    const through = async (): Promise<number> =>
-      tasks /
-      (await seconds(async () => {
-        const job = await submit(home!, {
-          script,
-          tasks: `0-${tasks - 1}`,
-          memoryMib: 16,
-          walltimeSeconds: 60,
-          budgetCredits: 10 ** 6,
-        })
-        const { state, note } = await over(home!, job)
-        if (state !== 'done') throw new Error(`the array finished in state ${state}: ${note}`)
-      }))
-    let round = 0
-    const direct = async (): Promise<number> => {
-      const stamps = join(directory, `stamps-${round++}`)
-      mkdirSync(stamps)
-      const path = join(stamps, '..', 'direct.sh')
-      writeFileSync(path, `#!/bin/sh\n: >${stamps}/$SLURM_ARRAY_TASK_ID\n`)
-      return (
-        tasks /
-        (await seconds(async () => {
-          const asked = spawnSync(
-            'sbatch',
-            [
-              '--output=/dev/null',
-              '--error=/dev/null',
-              '--mem=16M',
-              '--time=1',
-              `--array=0-${tasks - 1}`,
-              path,
-            ],
-            { env: { ...process.env, ...cluster.env }, encoding: 'utf8' },
-          )
-          if (asked.status !== 0) throw new Error(`sbatch failed: ${asked.stderr}`)
-          await eventually(() => readdirSync(stamps).length === tasks, {
-            timeoutSeconds: 3_600,
-            what: 'all tasks of the array have run',
-          })
-        }))
-      )
-    }
-    const pairs = await paired(tasks > 2_000 ? 1 : 2, through, direct)
-    const { most, minutes } = queriesPerMinute(log)
-    return [
-      rateFigure(`array of ${tasks} to one Slurm`, 'sbatch --array', 'tasks/s', pairs),
-      {
-        name: 'squeue calls per minute during the array',
-        ours: `at most ${most}`,
-        peerName: 'one per task',
-        peer: String(tasks),
-        ratio: `over ${minutes} minutes`,
-      },
-    ]
-  } finally {
-    await ctx.end()
+  const measured: Figure[] = []
+  for (const scheduling of ['tuned', 'default'] as const) {
+    // Each cluster stops before the next one starts.
+    const ctx = benchContext()
+    measured.push(await measure(ctx, program, scheduling).finally(() => ctx.end()))
   }
+  return measured
+}
+
+async function measure(
+  ctx: Context,
+  program: string,
+  scheduling: 'tuned' | 'default',
+): Promise<Figure> {
+  const nodes = [{ name: 'n1', cpus: slots }]
+  const cluster = await startSlurmCluster(ctx.tmp(), { nodes, scheduling })
+  ctx.after(() => cluster.stop())
+  const { bin, calls } = countedCommands(ctx.tmp())
+  const settings = [`scheduler.conf="${cluster.confPath}"`, `scheduler.bin="${bin}"`]
+  const options = ['--scheduler', 'slurm', ...settings.flatMap((setting) => ['--set', setting])]
+  const [site] = await openSites(ctx, program, [{ name: 'slurm.example', options }])
+  let callsMax = 0
+  const throughGridnode = async (): Promise<number> => {
+    await cluster.clear()
+    const array = ['--array', `1-${tasks}`, '--memory', '16MiB', '--walltime', '1m']
+    const args = ['submit', '--wait', '--quiet', ...array, '--', 'true']
+    const before = calls()
+    const spent = await seconds(async () => void (await command(site!, ctx.tmp(), args)))
+    callsMax = Math.max(callsMax, calls() - before)
+    return tasks / spent
+  }
+  const direct = async (): Promise<number> => {
+    await cluster.clear()
+    // Each task creates a file, because `sbatch --wait` polls only every few seconds.
+    const stamps = ctx.tmp()
+    const argv = ['sbatch', '--output=/dev/null', '--mem=16M', '--time=1', `--array=1-${tasks}`]
+    const spent = await seconds(async () => {
+      await cluster.command(argv, `#!/bin/sh\n: >${stamps}/$SLURM_ARRAY_TASK_ID\n`)
+      await eventually(() => readdirSync(stamps).length === tasks, {
+        timeoutSeconds: 3_600,
+        what: 'all tasks of the array have run',
+      })
+    })
+    return tasks / spent
+  }
+  const pairs = await paired(scheduling === 'tuned' ? rounds : 1, throughGridnode, direct)
+  const name = `array of ${tasks} to one Slurm, ${scheduling} scheduling (goal: 4)`
+  const figure = rateFigure(name, 'sbatch --array', 'tasks/s', pairs)
+  return { ...figure, ours: `${figure.ours}, ${callsMax} Slurm commands` }
+}
+
+/** Creates wrappers for Slurm's commands that count their calls. */
+function countedCommands(directory: string): { bin: string; calls: () => number } {
+  const [bin, log] = [join(directory, 'bin'), join(directory, 'calls')]
+  mkdirSync(bin)
+  for (const name of ['sbatch', 'squeue', 'scancel', 'sinfo', 'scontrol']) {
+    const script = `#!/bin/sh\necho ${name} >>${log}\nexec ${slurmBin}/${name} "$@"\n`
+    writeFileSync(join(bin, name), script, { mode: 0o755 })
+  }
+  const calls = (): number =>
+    existsSync(log) ? readFileSync(log, 'utf8').split('\n').length - 1 : 0
+  return { bin, calls }
 }
