@@ -46,7 +46,7 @@ export interface BadKey {
 
 /** Returns the SHA-256 of the concatenated parts; strings are encoded as UTF-8. */
 export function sha256(...parts: readonly Part[]): Uint8Array {
-  if (parts.length === 1) return plain(hashOnce('sha256', parts[0] as Part, 'buffer'))
+  if (parts.length === 1) return bytesOfDigest(hashOnce('sha256', parts[0] as Part, 'binary'))
   const hash = createHash('sha256')
   for (const part of parts) hash.update(part)
   return plain(hash.digest())
@@ -57,6 +57,13 @@ export function sha256Hex(...parts: readonly Part[]): Hash {
   const hash = createHash('sha256')
   for (const part of parts) hash.update(part)
   return hash.digest('hex') as Hash
+}
+
+/** V8 allocates a short string and a short array on its heap, which is cheaper than one Buffer. */
+function bytesOfDigest(digest: string): Uint8Array {
+  const bytes = new Uint8Array(digest.length)
+  for (let at = 0; at < digest.length; at++) bytes[at] = digest.charCodeAt(at)
+  return bytes
 }
 
 /** The PKCS #8 prefix of an Ed25519 seed (RFC 8410). */
@@ -127,7 +134,11 @@ function cacheValidKey(name: string): void {
 const validKeys = new Set<string>()
 
 export function sameBytes(left: Uint8Array, right: Uint8Array): boolean {
-  return left.length === right.length && Buffer.compare(left, right) === 0
+  if (left.length !== right.length) return false
+  // For a hash or a key, a loop is faster than a native call.
+  if (left.length > 64) return Buffer.compare(left, right) === 0
+  for (let at = 0; at < left.length; at++) if (left[at] !== right[at]) return false
+  return true
 }
 
 export function toHex(bytes: Uint8Array): string {

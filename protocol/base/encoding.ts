@@ -47,6 +47,7 @@ export function decode(
   } catch {
     return malformed(notJson)
   }
+  if (isPlainlyCanonical(parsed, 0) && JSON.stringify(parsed) === text) return ok(parsed as Value)
   const failure: Failure = { detail: undefined }
   const canonical = write(parsed, 0, failure)
   if (failure.detail !== undefined) return malformed(failure.detail)
@@ -98,6 +99,27 @@ function learnKey(key: string): boolean {
 /** Checks whether `key` is a valid key of a canonical object. */
 export function isKey(key: string): boolean {
   return keyPattern.test(key) && key !== '__proto__' && key !== 'constructor'
+}
+
+/**
+ * Returns true only if `JSON.stringify`, which is faster, serializes a parsed value exactly as
+ * `write` does. False is inconclusive.
+ */
+function isPlainlyCanonical(value: unknown, depth: number): boolean {
+  if (typeof value === 'string') {
+    return !exceedsBytes(value, limits.jsonStringBytes) && value.isWellFormed()
+  }
+  if (typeof value === 'number') return Number.isSafeInteger(value) && !Object.is(value, -0)
+  if (typeof value !== 'object' || value === null || depth >= limits.jsonDepth) return false
+  if (Array.isArray(value)) return value.every((item) => isPlainlyCanonical(item, depth + 1))
+  const members = value as { readonly [key: string]: unknown }
+  let before = ''
+  for (const key in members) {
+    if (key <= before || (!knownKeys.has(key) && !learnKey(key))) return false
+    if (!isPlainlyCanonical(members[key], depth + 1)) return false
+    before = key
+  }
+  return true
 }
 
 /** Serializes a value. Stops at the first non-canonical part and records it in `failure`. */

@@ -27,14 +27,15 @@ export const emptyFrontier: Frontier = { size: 0, peaks: [] }
 
 /** SHA-256(0x00 ‖ leaf). */
 export function leafHash(leaf: Uint8Array): Uint8Array {
-  const bytes = new Uint8Array(1 + leaf.length)
+  const bytes = Buffer.allocUnsafe(1 + leaf.length)
+  bytes[0] = 0
   bytes.set(leaf, 1)
   return sha256(bytes)
 }
 
 /** SHA-256(0x01 ‖ left ‖ right). The prefix distinguishes interior nodes from leaves. */
 export function nodeHash(left: Uint8Array, right: Uint8Array): Uint8Array {
-  const bytes = new Uint8Array(1 + left.length + right.length)
+  const bytes = Buffer.allocUnsafe(1 + left.length + right.length)
   bytes[0] = 1
   bytes.set(left, 1)
   bytes.set(right, 1 + left.length)

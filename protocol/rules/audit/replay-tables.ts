@@ -129,8 +129,8 @@ const isDeadIn: Readonly<Record<string, (value: unknown) => boolean>> = {
 }
 
 function nodeOf(key: string, hash: Uint8Array): TreeNode {
-  const [level = '', index = ''] = key.split('/')
-  return { level: Number(level), index: Number(index), hash }
+  const slash = key.indexOf('/')
+  return { level: Number(key.slice(0, slash)), index: Number(key.slice(slash + 1)), hash }
 }
 
 export function isEnded({ endedIndex }: HoldRecord): boolean {

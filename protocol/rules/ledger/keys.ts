@@ -2,7 +2,7 @@
 // epoch by a `key` statement signed with its root key. Validity depends on statement numbers, never
 // on a clock, so a replaced key cannot sign new statements while its earlier signatures stay valid.
 
-import { checkPublicKey, fromHex } from '../../base/crypto.ts'
+import { checkPublicKey, fromHex, toHex } from '../../base/crypto.ts'
 import type { FederationId, SiteName } from '../../base/ids.ts'
 import type { Verifier } from '../../base/note.ts'
 import { ok, refuse, type Outcome } from '../../base/outcome.ts'
@@ -115,9 +115,18 @@ export function checkKeys(root: string, keys: SiteKeys): Outcome<Uint8Array, Led
 }
 
 export function keyOf(text: string): Outcome<Uint8Array, LedgerRefusal> {
+  const known = validKeys.get(text)
+  if (known) return ok(known)
   const key = checkPublicKey(bytesOf(text))
-  return key.ok ? ok(key.value) : key
+  if (!key.ok) return key
+  if (validKeys.size >= validKeysMax) validKeys.clear()
+  validKeys.set(toHex(key.value), key.value)
+  return ok(key.value)
 }
+
+/** Cache of decoded keys. The same few keys sign most entries. */
+const validKeys = new Map<string, Uint8Array>()
+const validKeysMax = 4_096
 
 function bytesOf(text: string): Uint8Array {
   return fromHex(text) ?? new Uint8Array()
