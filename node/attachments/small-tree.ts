@@ -25,7 +25,7 @@ export async function readSmallTree(
 ): Promise<SmallTree | undefined> {
   const chunks = new Map<Hash, Uint8Array>()
   const read = async (hash: Hash): Promise<Uint8Array | undefined> => {
-    const bytes = (await store.readSmall([hash]))[0] ?? (await store.read(hash))
+    const bytes = await store.read(hash)
     if (bytes) chunks.set(hash, bytes)
     return bytes
   }

@@ -4,6 +4,7 @@
 
 import { chmodSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import type { NodeInfo } from '../../node/http/api/jobs.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { randomBytes } from '../seed.ts'
 import {
@@ -123,6 +124,22 @@ t('a job that is to stay at home runs at home and owes nothing', async () => {
   assert.equal([detail.state, detail.sites, detail.spent], ['done', ['a.example'], '0'])
   assert.equal(String(await resultBytes(a(), job, '2/site')), 'a.example\n')
   assert.equal(await askedEntriesOf(a()), before)
+})
+
+t('[ATTACH-2] small results arrive with their reports', async () => {
+  const attached = async (): Promise<number> =>
+    (await a().client.get<NodeInfo>('/v1/info')).counters['attachedTreesUsed'] ?? 0
+  const before = await attached()
+  const job = await submit(a(), {
+    script: '#!/bin/sh\ncat text >copy; pwd\n',
+    inputs: [{ path: join(inputs, 'tree/deep/text'), name: 'text' }],
+    outputs: ['copy'],
+    tasks: '1-3',
+    options: { place: 'remote' },
+  })
+  assert.equal((await ended(a(), job)).state, 'done')
+  assert.equal(String(await resultBytes(a(), job, '3/copy')), 'one two\nthree\n')
+  assert.equal((await attached()) - before, 3)
 })
 
 t('a job that nobody can run says why, waits, and can be cancelled', async () => {
