@@ -300,6 +300,34 @@ for (const [what, frame] of [
   })
 }
 
+t(
+  '[ATTACH-1] attachments keep their order, and go only to a peer that accepts them',
+  async (ctx) => {
+    const received: string[] = []
+    const a = await startSite(ctx, 'a.example')
+    const b = await startSite(ctx, 'b.example', {
+      onMessage: (_, text) => void received.push(text),
+      onAttachment: (from, body) => void received.push(`${from} ${body.join()}`),
+    })
+    await federate([a, b])
+    const older = { ...nowhere, networkKey: networkKeyOf('raw'), addresses: [] }
+    a.network.setMembers([b.member(), older])
+    const { pipe } = await (
+      await startRaw(ctx, 'raw')
+    ).open(a.member(), protocolsOf(federation).message)
+    await pipe.write(frameOf(frameKind.hello, '{"incarnation":"0123456789abcdef","opens":1}'))
+    await eventually(() => a.network.isUp(older.site))
+    for (const site of [older.site, b.name]) {
+      assert.equal(a.network.acceptsAttachments(site), site === b.name)
+      a.network.attach(site, Uint8Array.of(1, 2))
+      a.network.send(site, 'report')
+    }
+    await eventually(() => received.length === 2)
+    assert.equal(received, ['a.example 1,2', 'report'])
+    assert.equal(a.network.counters()['attachmentsSent'], 1)
+  },
+)
+
 t('a hello that is none is refused and counted', async (ctx) => {
   const a = await startSite(ctx, 'a.example')
   a.network.setMembers([{ ...nowhere, networkKey: networkKeyOf('raw'), addresses: [] }])
