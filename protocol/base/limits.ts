@@ -32,6 +32,8 @@ export const limits = {
   chunkBytes: 4 * 1024 * 1024,
 
   shortlistSites: 16,
+  /** Number of sites that one auction round calls for a wide array. */
+  sitesPerRound: 64,
   /** Number of ineligible sites that an auction round lists by name; the rest are only counted. */
   unfitSitesNamed: 64,
   taskAttempts: 5,

@@ -8,7 +8,7 @@ import * as recovery from './federation/recovery.ts'
 import { closeAuction } from './home/auction.ts'
 import { answerClause } from './home/clause.ts'
 import { onPurge } from './home/jobs.ts'
-import { onRoundDue } from './home/placing.ts'
+import { onRefillDue, onRoundDue } from './home/placing.ts'
 import { onProofDue } from './home/proofs.ts'
 import { closeQuote } from './home/quotes.ts'
 import { onLeaseEnd } from './home/reports.ts'
@@ -82,6 +82,8 @@ function onTimer(turn: Turn, kind: TimerKind, name: string): void {
       return onKeyEnded(turn, name)
     case 'round':
       return onRoundDue(turn, name as JobId)
+    case 'refill':
+      return onRefillDue(turn, name as JobId)
     case 'late':
       return void turn.toPlace.add(name as JobId)
     case 'stuck':

@@ -45,6 +45,8 @@ const bounds: Readonly<Record<string, readonly number[]>> = {
   'JOB-4': [limits.tasksPerJob],
   'BID-7': [limits.bidsOpenPerHost, limits.bidsOpenPerHome],
   'ANNOUNCE-15': [limits.unfitSitesNamed],
+  'ANNOUNCE-19': [limits.sitesPerRound],
+  'AWARD-9': [limits.sitesPerRound],
   'PRICE-3': [tariffsOnDemandMax.home, tariffsOnDemandMax.all, tariffsStoredMax],
   'CONTRACT-1': [limits.contractsOpenPerHost],
   'CONTRACT-2': [limits.tasksPerTranche, limits.hostJobCharactersPerHome / 2 ** 20],

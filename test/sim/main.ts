@@ -8,6 +8,7 @@
 //       --quick, --strategies S,… or --market    by rules alone, and with prices
 //   npm run sim -- --image --queue-ahead Q,… --task-seconds S
 //   npm run sim -- --scale 10,100,1000 --jobs J --seconds S
+//   npm run sim -- --scale 40,1000 --waves W --task-seconds S    one array that fills all sites
 //   --kind K --liar LIE --sites S --jobs J --tasks T --length MINUTES --without FAULT,…
 //                                          instead of what the seed says
 
@@ -19,6 +20,7 @@ import { campaign, summed } from './campaign.ts'
 import { imageTable } from './image.ts'
 import { commandFor, kindNames, leavable, lieNames, profileOf, type Overrides } from './profile.ts'
 import { scaleTable } from './scale/table.ts'
+import { coresEach, runWideArray, wideArrayTable } from './scale/wide-array.ts'
 import { shrink } from './shrink.ts'
 import { marketTable } from './swf/market-table.ts'
 import { replayLogs } from './swf/replay.ts'
@@ -52,6 +54,7 @@ const { values, positionals } = parseArgs({
     market: { type: 'boolean' },
     scale: { type: 'string' },
     seconds: { type: 'string' },
+    waves: { type: 'string' },
     image: { type: 'boolean' },
     'task-seconds': { type: 'string' },
   },
@@ -139,6 +142,14 @@ if (values.image === true) {
       },
       say,
     )
+} else if (values.scale !== undefined && values.waves !== undefined) {
+  const waves = number(values.waves, 0.001, 100)
+  const taskMs = number(values['task-seconds'] ?? '10', 1, 600) * 1_000
+  const runs = values.scale.split(',').map((text) => {
+    const sites = number(text, 2, limits.sitesMax)
+    return runWideArray(sites, { seed: first, tasks: Math.ceil(waves * sites * coresEach), taskMs })
+  })
+  for (const line of wideArrayTable(runs)) say(line)
 } else if (values.scale !== undefined) {
   scaleTable(
     values.scale.split(',').map((sites) => number(sites, 2, limits.sitesMax)),

@@ -1,6 +1,6 @@
 // What an auction costs must not depend on how many sites there are, nor what a site says while
 // there is nothing to do.
-// takes 14 s
+// takes 18 s
 
 import { applyWrites } from '../../protocol/base/tables.ts'
 import { encodeJoinResponse } from '../../protocol/rules/ledger/membership.ts'
@@ -9,6 +9,7 @@ import { Layered } from './scale/layered.ts'
 import { measureScale } from './scale/measure.ts'
 import { admitAll, recordsOf } from './scale/members.ts'
 import { tableOf } from './scale/table.ts'
+import { runWideArray } from './scale/wide-array.ts'
 import { genesisOf, identityOf, join } from './site/identity.ts'
 
 const t = suite('scale')
@@ -77,10 +78,22 @@ t.slow('an auction costs as much among 100 sites as among 10', () => {
     assert.ok(many.messages < 1.2 * few.messages + 2, told)
     assert.ok(many.bytes < 1.3 * few.bytes + 500, told)
   }
+  assert.ok(
+    hundred.perJob.auction.messages <= 8 + 8 + 7,
+    'calls, bids and closings of one shortlist',
+  )
   assert.ok(hundred.awardMs.mean < 2 * ten.awardMs.mean, `${hundred.awardMs.mean} ms to an award`)
   assert.ok(hundred.idle.directory.bytes < 400, 'a summary speaks of a page')
   assert.ok(hundred.busy.heads.messages < 2, 'few heads are shown')
   assert.ok(hundred.idle.gossip.bytes < 12_000, 'at most two offers a second are published')
   assert.ok(hundred.known > 98.9, 'every site knows the offer of every other')
   assert.equal(tableOf([ten, hundred]).length, 20)
+})
+
+t.slow('[ANNOUNCE-20] [AWARD-9] an array uses all of 70 sites and ends after three waves', () => {
+  const run = runWideArray(70, { seed: 1, tasks: 420, taskMs: 10_000 })
+  assert.equal([run.sitesUsed, run.rounds, run.calls], [70, 2, 69])
+  // In virtual time, of which the simulated transfers take up to 3 s at each end.
+  assert.ok(run.allInUseMs < 5_000, `all sites are in use after ${run.allInUseMs} ms`)
+  assert.ok(run.makespanMs <= 1.25 * run.optimumMs, `the makespan is ${run.makespanMs} ms`)
 })

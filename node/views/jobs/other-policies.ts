@@ -28,7 +28,7 @@ export function otherPolicies(
   // The number of tasks awarded in the round is known to be within the budget, so no limit is
   // applied.
   const by = (one: Policy) =>
-    allot(rankBids(one, bids), tasks, (10n ** 18n) as Microcredits).map(
+    allot(rankBids(one, bids), tasks, (10n ** 18n) as Microcredits, one).map(
       ({ host: site, tasks: count }) => ({ site, tasks: count }),
     )
   const text = (sites: OtherPolicy['sites']): string =>

@@ -8,7 +8,7 @@ import { limits } from '../../base/limits.ts'
 import { rangesSize } from '../../base/ranges.ts'
 import { zeroMicrocredits, type Microcredits } from '../../base/units.ts'
 import { configuredName } from '../../rules/jobs/users/project-name.ts'
-import { allot, rankBids, type RankedBid } from '../../rules/market/award.ts'
+import { allot, rankBids, withoutQueueSlots, type RankedBid } from '../../rules/market/award.ts'
 import { readBidResponse } from '../../rules/market/bid.ts'
 import { termsFor } from '../../rules/market/contract.ts'
 import { issue, outboxFull } from '../ledger/delivery.ts'
@@ -50,7 +50,13 @@ export function openAuction(turn: Turn, id: JobId): void {
   if (!job) return
   const round = job.round + 1
   const auctionRequest = auctionRequestFor(turn, job)
-  const { asked: called, entries, unnamed } = shortlist(turn, auctionRequest)
+  const { asked: called, entries, unnamed, hasMoreSites } = shortlist(turn, auctionRequest)
+  const { passedOver } = auctionRequest
+  if (passedOver) {
+    // From now on, the follow-up round takes the tasks that a winner declines.
+    notifyLosers(turn, auctionKey(id, job.round))
+    change(turn, 'auctions', auctionKey(id, job.round), { hasMoreSites: false })
+  }
   if (
     (called.length === 0 && openContracts(turn, job).length > 0) ||
     followsPlan(turn, job) ||
@@ -71,6 +77,8 @@ export function openAuction(turn: Turn, id: JobId): void {
     told: false,
     entries,
     unnamed,
+    ...(hasMoreSites && { hasMoreSites }),
+    ...(passedOver && { passedOver }),
   }
   dropOldRound(turn, job)
   turn.view.put('auctions', auctionKey(id, round), auction)
@@ -239,9 +247,16 @@ export function closeAuction(turn: Turn, id: string): void {
   change(turn, 'auctions', key, { entries, closedEpochMs: turn.now })
   const job = turn.view.get('jobs', auction.job)
   if (!job) return
-  const awarded = job.state.kind === 'open' ? award(turn, key, job) : 0
+  let awarded = job.state.kind === 'open' ? award(turn, key, job) : 0
+  if (awarded === 0 && auction.hasMoreSites) {
+    // No bidder has a usable free slot, so the offers are unreliable. Queue slots are used instead.
+    change(turn, 'auctions', key, { hasMoreSites: false })
+    if (job.state.kind === 'open') awarded = award(turn, key, turn.view.get('jobs', job.id)!)
+  }
   if (awarded === 0) notifyLosers(turn, key)
   const open = turn.view.get('auctions', key)!
+  // [ANNOUNCE-20] The timer is cleared at the end of the step if no task is left.
+  if (open.hasMoreSites) setTimer(turn, `round/${job.id}`, turn.now)
   const idleRounds = awarded > 0 ? job.idleRounds : job.idleRounds + 1
   const unpaid = awarded > 0 ? undefined : whyUnpaid(turn, job)
   const working = openContracts(turn, job).length > 0 && awarded === 0
@@ -361,7 +376,8 @@ function award(turn: Turn, key: string, job: Job): number {
   const allowed = plan ? all : withinSiteLimit(turn, job, all)
   const late = plan ? [] : lateBids(turn, job, allowed)
   const ranked = allowed.filter((one) => !late.includes(one))
-  const shares = plan ?? allot(ranked, tasks, budgetLeft(turn, job))
+  const usable = auction.hasMoreSites ? ranked.map(withoutQueueSlots) : ranked
+  const shares = plan ?? allot(usable, tasks, budgetLeft(turn, job), document.policy)
   const allotments = new Map(shares.map((one) => [one.host, one.tasks]))
   let placed = 0
   ranked.forEach((entry, at) => {

@@ -8,6 +8,7 @@ import { rangesSize } from '../../base/ranges.ts'
 import { tasksPerSlot, tasksToCommit } from '../../rules/market/contract.ts'
 import type { HomeContract, Job } from '../model/home-records.ts'
 import { setTimer, type Turn } from '../model/turn.ts'
+import { isSpreading } from './auction-request.ts'
 import { openAuction, whyUnpaid } from './auction.ts'
 import { enforceDeadlines } from './deadlines.ts'
 import { leavePlan, leftInPlan, whyNoPlan } from './job-plan.ts'
@@ -26,18 +27,39 @@ import { goesBeforeSlow } from './users/allowances.ts'
 import { firstOf, goesFirst, hasWaiting, queueCapacity } from './users/queues.ts'
 import { updateWaiting, wakeChildren } from './waiting.ts'
 
+const refillDelayMsMax = 250
+
 /** Processes the jobs marked in `turn.toPlace`. */
 export function placeMarked(turn: Turn): void {
   for (const id of turn.toPlace) {
     updateWaiting(turn, id)
     enforceDeadlines(turn, id)
-    refill(turn, id)
+    if (!defersRefill(turn, id)) refill(turn, id)
     afterCommit(turn, id)
     wakeChildren(turn, id)
   }
   turn.toPlace.clear()
   // Queue slots freed by one job go to the pending job with the highest priority.
   if (turn.freedQueues.size > 0) roundsSoon(turn)
+}
+
+/**
+ * [AWARD-9] A refill inspects every host of the job. With many hosts, it therefore runs at short
+ * intervals instead of after every report.
+ */
+function defersRefill(turn: Turn, id: JobId): boolean {
+  const job = turn.view.get('jobs', id)
+  if (!job || job.contracts.length <= limits.sitesPerRound || !hasWaiting(job)) return false
+  if (turn.view.get('timers', `refill/${id}`) !== undefined) return true
+  const hosts = openContracts(turn, job).length
+  if (hosts <= limits.sitesPerRound) return false
+  setTimer(turn, `refill/${id}`, turn.now + Math.min(refillDelayMsMax, Math.ceil(hosts / 4)))
+  return true
+}
+
+export function onRefillDue(turn: Turn, id: JobId): void {
+  refill(turn, id)
+  afterCommit(turn, id)
 }
 
 /** [AWARD-5] Assigns each task to the first free slot, unless it would finish sooner elsewhere. */
@@ -49,16 +71,20 @@ function refill(turn: Turn, id: JobId): void {
   const slotsOf = (contract: HomeContract): number => contract.slots + contract.queueSlots
   const all = contracts.reduce((sum, contract) => sum + slotsOf(contract), 0)
   const isShort = isBrief(turn, job)
+  // [ANNOUNCE-20] No task is queued at a host while further sites with free slots are being called.
+  const usesQueues = !isSpreading(turn, job)
   const capacity = (contract: HomeContract, waiting: number): number =>
-    tasksToCommit({
-      waiting,
-      outstanding: contract.outstanding,
-      room: contract,
-      slotsElsewhere: all - slotsOf(contract),
-      brief: isShort,
-      // Tasks that follow short ones may run long, and could have run elsewhere.
-      perPlace: tasksPerSlot(contract.ran, contracts.length > 1 ? 3 : limits.tasksPerPlace),
-    })
+    !usesQueues
+      ? Math.max(0, Math.min(waiting, contract.slots - contract.outstanding))
+      : tasksToCommit({
+          waiting,
+          outstanding: contract.outstanding,
+          room: contract,
+          slotsElsewhere: all - slotsOf(contract),
+          brief: isShort,
+          // Tasks that follow short ones may run long, and could have run elsewhere.
+          perPlace: tasksPerSlot(contract.ran, contracts.length > 1 ? 3 : limits.tasksPerPlace),
+        })
   // The common case: most reports free no slot.
   if (contracts.every((contract) => capacity(contract, rangesSize(job.waiting)) === 0)) return
   for (const { contract, share } of sharedOut(turn, job, contracts)) {
@@ -198,6 +224,7 @@ function end(turn: Turn, job: Job, how: 'done' | 'failed' | 'cancelled' | 'expir
   const note = how === 'expired' && !missed ? job.note : summaryOf(turn, job)
   changeJob(turn, job.id, { state: { kind: 'ended', how, epochMs: turn.now }, note })
   setTimer(turn, `round/${job.id}`, undefined)
+  setTimer(turn, `refill/${job.id}`, undefined)
   setTimer(turn, `wait/${job.id}`, undefined)
   setTimer(turn, `late/${job.id}`, undefined)
   wakeChildren(turn, job.id)

@@ -210,7 +210,7 @@ function quotedOf(present: Turn, { document, tasks, entries, unnamed }: Quote): 
   )
   const late = lateStarters(ranked, { ...constraint, policy, tasksAtOnce: atOnce, hosts: [] })
   const inTime = ranked.filter((one) => !late.includes(one))
-  const awarded = allot(inTime, Math.min(tasks, atOnce || tasks), constraint.budget)
+  const awarded = allot(inTime, Math.min(tasks, atOnce || tasks), constraint.budget, policy)
   const { plans, shown, best } = plansToShow(all, planOfAward(policy, all, awarded))
   const typical = typicalCaps(present, document, able)
   const retained = plans.slice(0, plansMax).map((plan) => {

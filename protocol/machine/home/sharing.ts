@@ -42,7 +42,8 @@ export interface Shared {
 export function sharedOut(turn: Turn, job: Job, contracts: readonly HomeContract[]): Shared[] {
   const { policy } = documentOf(turn, job.id)
   const able = contracts.filter((contract) => canTake(turn, contract, job))
-  const paces = new Map(able.map((one) => [one.id, paceOf(turn, job, one)]))
+  const total = ranSoFar(turn, job)
+  const paces = new Map(able.map((one) => [one.id, paceOf(turn, job, one, total)]))
   const pace = ({ id }: HomeContract): number => paces.get(id)!
   const price = ({ taskCap: left }: HomeContract, { taskCap: right }: HomeContract): number =>
     left < right ? -1 : left > right ? 1 : 0
@@ -97,9 +98,10 @@ export function paceOf(
   turn: Turn,
   job: Job,
   { ran, speedPermille }: Pick<HomeContract, 'ran' | 'speedPermille'>,
+  total = ranSoFar(turn, job),
 ): number {
   if (ran.tasks > 0) return Math.max(1, Math.floor(ran.ms / ran.tasks))
-  const { tasks, referenceMs } = ranSoFar(turn, job)
+  const { tasks, referenceMs } = total
   const walltimeMs = documentOf(turn, job.id).walltime_seconds * 1000
   const ms = tasks > 0n ? Number(referenceMs / tasks) : walltimeMs * 1000
   return Math.max(1, Math.floor(ms / speedPermille))

@@ -28,6 +28,7 @@ import {
   type StoredOffer,
 } from '../../rules/market/offer.ts'
 import { pricedTask } from '../../rules/market/prices.ts'
+import { freeSlots, sitesToFill } from '../../rules/market/round-width.ts'
 import { isFrozen } from '../ledger/evidence.ts'
 import { mayBeReachable } from '../links/reach.ts'
 import { whyNoWorkWith } from '../links/readiness.ts'
@@ -37,7 +38,7 @@ import type { AuctionRequest } from './auction-request.ts'
 import { transferTo } from './locality/site-pieces.ts'
 import { ownTaskCap } from './prices/local-price.ts'
 import { taskCapOf } from './prices/task-cap.ts'
-import { grantFor, openContracts, payableFor } from './records.ts'
+import { atOnceLeft, grantFor, openContracts, payableFor } from './records.ts'
 import { withoutRefusers } from './refusals.ts'
 import { reputationOf } from './reputation.ts'
 import { whyAllocationSuspended } from './users/allocations.ts'
@@ -87,6 +88,8 @@ export interface Shortlist {
    */
   readonly entries: Entries
   readonly unnamed: Unnamed
+  /** [ANNOUNCE-20] Whether sites that are not called could start tasks of a wide array now. */
+  readonly hasMoreSites: boolean
 }
 
 /** [ANNOUNCE-14] Returns the sites to call, and a reason for every other site. */
@@ -98,10 +101,12 @@ export function shortlist(turn: Turn, auctionRequest: AuctionRequest): Shortlist
     if (named++ < limits.unfitSitesNamed) entries[site] = { kind: 'unfit', ...why }
     else unnamed[why.reason] = (unnamed[why.reason] ?? 0) + 1
   }
-  const { job, pieces } = auctionRequest
+  const { job, pieces, document, budgetLeft, passedOver } = auctionRequest
+  const skipped = new Set(passedOver)
   const fit: Candidate[] = []
   for (const { site, why, candidate } of judged(turn, auctionRequest)) {
     if (why) exclude(site, why)
+    else if (skipped.has(site)) exclude(site, alreadyCalled)
     else fit.push({ ...candidate, transferSeconds: transferTo(turn, site, pieces)?.seconds })
   }
   const limit = turn.self.market.shortlistSites
@@ -115,18 +120,39 @@ export function shortlist(turn: Turn, auctionRequest: AuctionRequest): Shortlist
     exclude(offer.site, { reason: 'gave_back', detail })
   }
   const compare = (left: Candidate, right: Candidate): number =>
-    compareCandidates(left, right, auctionRequest.document)
+    compareCandidates(left, right, document)
   const ranked =
     able.length <= limit
       ? able.toSorted(compare)
       : able.map((one) => ({ ...one, lot: lotOf(auctionRequest, one.offer.site) })).sort(compare)
-  for (const { offer } of ranked.slice(limit)) {
-    const detail = `only the ${limit} most promising sites were called`
+  const tasks = tasksToSpread(turn, auctionRequest)
+  // Periodic retries stay narrow, because the same sites would refuse or lose again.
+  const isWide = job?.round === 0 || passedOver !== undefined
+  const chosen = sitesToFill(ranked, limit, {
+    job: document,
+    tasks: isWide ? tasks : 0,
+    budgetLeft,
+  })
+  const others = ranked.filter((one) => !chosen.includes(one))
+  for (const { offer } of others) {
+    const detail = `only the ${chosen.length} most promising sites were called`
     exclude(offer.site, { reason: 'not_shortlisted', detail })
   }
-  const called = ranked.slice(0, limit).map(({ offer }) => offer.site)
+  const called = chosen.map(({ offer }) => offer.site)
   for (const site of called) entries[site] = { kind: 'asked' }
-  return { asked: called, entries, unnamed }
+  const hasMoreSites =
+    tasks > limit && others.some((one) => !one.transferSeconds && freeSlots(document, one) > 0)
+  return { asked: called, entries, unnamed, hasMoreSites }
+}
+
+const alreadyCalled: Ineligibility = {
+  reason: 'not_shortlisted',
+  detail: 'it was called in a preceding round; other sites are called first',
+}
+
+/** [ANNOUNCE-19] Quotes, plans and jobs with a site limit choose a few sites from the shortlist. */
+function tasksToSpread(turn: Turn, { job, document, tasks }: AuctionRequest): number {
+  return !job || document.sites_max || document.whole ? 0 : Math.min(tasks, atOnceLeft(turn, job))
 }
 
 type Judged = { readonly site: SiteName } & (

@@ -107,6 +107,13 @@ export interface Auction {
   /** Set if no called site responded, so that the call was sent to all sites by gossip. */
   readonly gossiped: boolean
   /**
+   * [ANNOUNCE-20] Set while sites that were not called have free slots for the job. Cleared if the
+   * round closes without a follow-up round.
+   */
+  readonly hasMoreSites?: boolean
+  /** Present in a follow-up round: the sites that the preceding rounds called without an award. */
+  readonly passedOver?: readonly SiteName[]
+  /**
    * Set once the losing bidders are notified. Until then they are fallbacks if a winner declines.
    */
   readonly told: boolean

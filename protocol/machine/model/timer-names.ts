@@ -36,6 +36,7 @@ const timerKinds = [
   'report',
   'result',
   'retry',
+  'refill',
   'round',
   'speak',
   'stop',

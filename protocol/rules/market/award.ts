@@ -69,6 +69,10 @@ export function rankBids(policy: Policy, bids: readonly RankedBid[]): RankedBid[
   )
 }
 
+export function withoutQueueSlots(ranked: RankedBid): RankedBid {
+  return { ...ranked, bid: { ...ranked.bid, queue_slots: 0 } }
+}
+
 export interface Allotment {
   readonly host: SiteName
   readonly tasks: number
@@ -79,6 +83,7 @@ export function allot(
   ranked: readonly RankedBid[],
   tasks: number,
   budgetLeft: Microcredits,
+  policy: Policy,
 ): Allotment[] {
   const allotted = new Map<SiteName, number>()
   let left = tasks
@@ -105,6 +110,16 @@ export function allot(
     assign(entry, entry.bid.slots)
     unqueued.add(entry)
   }
-  for (const entry of unqueued) assign(entry, entry.bid.queue_slots)
+  // Queues are filled in waves of one task per free slot, so that all sites finish together.
+  const wave = ({ bid }: RankedBid): number =>
+    policy === 'cheapest' || bid.slots === 0 ? bid.queue_slots : bid.slots
+  for (const equals of Map.groupBy(unqueued, ({ rank }) => rank).values()) {
+    for (let [depth, before] = [0, Infinity]; left < before; depth++) {
+      before = left
+      for (const entry of equals) {
+        assign(entry, Math.min(wave(entry), entry.bid.queue_slots - depth * wave(entry)))
+      }
+    }
+  }
   return [...allotted].map(([host, count]) => ({ host, tasks: count }))
 }

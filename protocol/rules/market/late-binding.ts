@@ -12,6 +12,8 @@ export interface Lanes {
 /** Exceeds any walltime, yet remains a safe integer when multiplied by a job's task count. */
 const taskMsMax = 4 * 10 ** 10
 const freeMsMax = 10 ** 15
+/** A task's end is reported after its results are collected, so later than the next start. */
+const reportLagMsMax = 5_000
 
 /**
  * Returns each host's share of the `waiting` tasks, in the order of `hosts`. Unless there is no
@@ -53,7 +55,8 @@ function boundedLanes({ taskMs, freeMs }: Lanes): Lanes {
 /**
  * Computes when the slots of a host become free. Each running task occupies one, and `queued` tasks
  * precede new ones. More tasks may be running than the `slots` of the bid. An overdue task does not
- * imply an extra slot, because its final report may be in transit.
+ * imply an extra slot, because its final report may be in transit. The same applies to a task that
+ * is almost due, if another has just started.
  */
 export function lanesOf({
   slots,
@@ -69,7 +72,10 @@ export function lanesOf({
 }): Lanes {
   const left = ranMs.map((ms) => leftMs(ms, taskMs)).sort((a, b) => a - b)
   const inTime = ranMs.filter((ms) => ms < taskMs).length
-  const count = Math.max(1, slots, inTime)
+  const lagMs = Math.min(reportLagMsMax, taskMs / 4)
+  const ending = ranMs.filter((ms) => ms < taskMs && ms >= taskMs - lagMs).length
+  const starting = ranMs.filter((ms) => ms < lagMs).length
+  const count = Math.max(1, slots, inTime - Math.min(ending, starting))
   const idle = Array<number>(Math.max(0, count - left.length)).fill(0)
   const free = [...idle, ...left].slice(-count)
   const [each, more] = [Math.floor(queued / count), queued % count]

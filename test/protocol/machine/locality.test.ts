@@ -226,7 +226,7 @@ t('[PLACE-3] the transfer counts against start times, and against a short queue'
   const winner = (queue_seconds: number) => {
     const queued = { ...fast, bid: { ...fast.bid, slots: 0, queue_slots: 1, queue_seconds } }
     const ranked = [queued, slow].map((entry) => ({ ...entry, rank: 0n, affordable: 9 }))
-    return allot(ranked, 1, job.document.budget)[0]?.host
+    return allot(ranked, 1, job.document.budget, job.document.policy)[0]?.host
   }
   assert.equal([winner(49), winner(50)], [holder.name, other.name])
 })

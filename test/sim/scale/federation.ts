@@ -13,6 +13,7 @@ import { microcredits } from '../../../protocol/base/units.ts'
 import { judgeGossip, type GossipTopic } from '../../../protocol/machine/federation/gossip.ts'
 import { neighborsOf } from '../../../protocol/machine/links/neighbors.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
+import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import type { StoredOffer } from '../../../protocol/rules/market/offer.ts'
 import { jobWith } from '../actors/users.ts'
 import { noFaults, type Profile } from '../profile.ts'
@@ -35,8 +36,6 @@ const partnersEach = 24
 const startWithinMs = 15_000
 /** Until the first offer. */
 const firstLookMs = 250
-const coresEach = 8
-const runMs = 120_000
 
 /** A job's way, in virtual time since its submission. */
 export interface Journey {
@@ -51,11 +50,27 @@ export interface ScaleFederation {
   readonly machines: readonly Machine[]
   readonly journeys: ReadonlyMap<JobId, Journey>
   /** A job of the site with that number. */
-  submit(at: number): void
+  submit(at: number, change?: Partial<JobDocument>): void
   /** Jobs that have not ended at their homes. */
   open(): number
   /** Batches that disks have synced. */
   commits(): number
+}
+
+/** Replaces the defaults, which are those of single jobs. */
+export interface Setup {
+  readonly coresEach: number
+  readonly runMs: number
+  readonly queueAheadPermille: number
+  /** Whether every site grants credit to the homes, instead of only the nearest ones. */
+  readonly hasCreditEverywhere: boolean
+}
+
+const singleJobs: Setup = {
+  coresEach: 8,
+  runMs: 120_000,
+  queueAheadPermille: 500,
+  hasCreditEverywhere: false,
 }
 
 /** All sites run and know one another. Jobs are submitted at those whose numbers are `homes`. */
@@ -63,6 +78,7 @@ export function openFederation(
   sites: number,
   seed: number,
   homes: ReadonlySet<number>,
+  setup = singleJobs,
 ): ScaleFederation {
   const time = virtualTime(startEpochMs)
   const identities = Array.from({ length: sites }, (_, at) => identityOf(at))
@@ -77,7 +93,7 @@ export function openFederation(
     names,
     heard: hearing(machines, time),
   })
-  const surroundings = surroundingsOf({ time, network, machines, names, homes, seed })
+  const surroundings = surroundingsOf({ time, network, machines, names, homes, seed, setup })
   const tranches = new Map<string, Journey>()
   surroundings.sent = (machine, _, message) => {
     if (message.kind !== 'documents') return
@@ -114,13 +130,14 @@ export function openFederation(
     network,
     machines,
     journeys,
-    submit(at) {
+    submit(at, change = {}) {
       const machine = machines[at]!
       const signed = jobWith({
         name: `job-${journeys.size}`,
         nonce: journeys.size.toString(16).padStart(32, '0'),
-        walltime_seconds: (2 * runMs) / 1_000,
+        walltime_seconds: (2 * setup.runMs) / 1_000,
         place: 'remote',
+        ...change,
       })
       machine.spool.inputs.add(signed.id)
       journeys.set(signed.id, {
@@ -151,6 +168,7 @@ function surroundingsOf({
   names,
   homes,
   seed,
+  setup,
 }: {
   readonly time: VirtualTime
   readonly network: MeshNetwork
@@ -158,16 +176,27 @@ function surroundingsOf({
   readonly names: readonly SiteName[]
   readonly homes: ReadonlySet<number>
   readonly seed: number
+  readonly setup: Setup
 }): Writable {
   const places = new Map(names.map((name, at) => [name, at]))
+  const sorted = names.toSorted(compareBytes)
+  const linkedTo = (home: SiteName): readonly SiteName[] =>
+    names.length <= limits.linkedToAll ? names : neighborsOf(sorted, sorted.indexOf(home))
+  // The default limit is granted on a new link, and the links that exist at the start are not new.
+  const linkedHomes = (site: SiteName): SiteName[] =>
+    [...homes]
+      .map((at) => names[at]!)
+      .filter((home) => home !== site && linkedTo(home).includes(site))
   return {
     time,
     network,
-    profile: profileFor(names.length, seed),
+    profile: profileFor(names.length, seed, setup),
     faults: () => noFaults,
     machine: (site) => machines[places.get(site) ?? -1],
     sites: () => names,
-    partners: (site) => partnersOf(names, homes, places.get(site)!),
+    partners: (site) =>
+      setup.hasCreditEverywhere ? linkedHomes(site) : partnersOf(names, homes, places.get(site)!),
+    creditByDefault: setup.hasCreditEverywhere,
     point: () => false,
     answered: () => undefined,
     sent: () => undefined,
@@ -196,7 +225,8 @@ function partnersOf(
   return [...partners].filter((partner) => homes.has(partner)).map((partner) => names[partner]!)
 }
 
-function profileFor(sites: number, seed: number): Profile {
+function profileFor(sites: number, seed: number, setup: Setup): Profile {
+  const { coresEach, runMs, queueAheadPermille } = setup
   return {
     seed,
     name: 'scale',
@@ -215,6 +245,7 @@ function profileFor(sites: number, seed: number): Profile {
     minutes: 0,
     commitMsMax: 5,
     windowMs: 1_000,
+    queueAheadPermille,
     leaseSeconds: 300,
     interimSeconds: 900,
     exposurePermille: 1_000,

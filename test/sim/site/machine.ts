@@ -31,6 +31,8 @@ export interface Surroundings {
   sites(): readonly SiteName[]
   /** Where only some sites know one another well: whom this one gives credit. */
   partners?(site: SiteName): readonly SiteName[]
+  /** Whether sites that are not partners get the same credit, as the default limit. */
+  readonly creditByDefault?: boolean
   /** True: the machine crashes here and now. */
   point(machine: Machine, what: string): boolean
   answered(request: string, answer: Extract<Effect, { kind: 'answer' }>['answer']): void
@@ -172,7 +174,7 @@ export function selfOf(machine: Machine, federation: FederationId): Self {
       roundRetryMsMax: 30_000,
     },
     credit: {
-      defaultLimit: partners ? zeroMicrocredits : machine.creditLimit,
+      defaultLimit: partners && !world.creditByDefault ? zeroMicrocredits : machine.creditLimit,
       limits: new Map((partners ?? world.sites()).map((site) => [site, machine.creditLimit])),
     },
     offers: { validSeconds: 4 * offerSeconds, heartbeatMs: offerSeconds * 1_000 },

@@ -57,8 +57,8 @@ export function runMarket(
           bidOf(job, { queue, at, nowMs, queueAheadPermille, strategy: strategies[at]! }) ?? [],
       )
       // Who has a deadline need not have the soonest site.
-      const ranked = rankBids(job.deadlineMs === undefined ? 'soonest' : 'cheapest', bids)
-      const [best] = allot(ranked, 1, budgetOf(job))
+      const policy = job.deadlineMs === undefined ? 'soonest' : 'cheapest'
+      const [best] = allot(rankBids(policy, bids), 1, budgetOf(job), policy)
       const chosen = best && bids.find(({ bid }) => bid.host === best.host)
       if (!chosen) return undefined
       awards.set(job, chosen.terms)

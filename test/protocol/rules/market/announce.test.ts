@@ -2,6 +2,7 @@
 // call is heard from, and the call by gossip between sites in memory.
 
 import { seal } from '../../../../protocol/base/envelope.ts'
+import { limits } from '../../../../protocol/base/limits.ts'
 import { signNote } from '../../../../protocol/base/note.ts'
 import { ok, refuse } from '../../../../protocol/base/outcome.ts'
 import { applyWrites } from '../../../../protocol/base/tables.ts'
@@ -21,6 +22,7 @@ import {
   type Candidate,
 } from '../../../../protocol/rules/market/announce.ts'
 import { offerAttributes } from '../../../../protocol/rules/market/offer.ts'
+import { sitesToFill } from '../../../../protocol/rules/market/round-width.ts'
 import { assert, suite } from '../../../harness.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
 import { random } from '../../../sim/random.ts'
@@ -409,6 +411,61 @@ t('[ANNOUNCE-9] no more than the shortlist are asked, the others are told apart'
     [c]: 'bid',
     [d]: 'not_shortlisted',
   })
+})
+
+t(
+  '[ANNOUNCE-19] a job calls as many sites as it can fill, and a single job only the shortlist',
+  () => {
+    const market = { ...selfOf(home, fed).market, shortlistSites: 2 }
+    const { coresFree } = capacity()
+    const calls = (change: Partial<JobDocument>): number => {
+      const [world, first] = federation(6, [{ market }])
+      let count = 0
+      submitKeeping(world, first!, remote(change), ({ kind }) => {
+        if (kind === 'announce') count++
+        return false
+      })
+      return count
+    }
+    const array = (tasks: number): Partial<JobDocument> => ({ tasks: `1-${tasks}`, array: 1 })
+    assert.equal(calls({}), 2)
+    assert.equal(calls(array(2 * coresFree)), 2)
+    assert.equal(calls(array(3 * coresFree + 1)), 4)
+    assert.equal(calls({ ...array(3), cores: coresFree }), 3)
+    assert.equal(calls(array(100 * coresFree)), 5)
+    assert.equal(calls({ ...array(100 * coresFree), tasks_at_once: 3 * coresFree }), 3)
+  },
+)
+
+t('[ANNOUNCE-19] budget, credit, transfers and the bound of a round limit the sites called', () => {
+  const offer = goodOffer({ cores_free: 2 })
+  const called = (change: Partial<Candidate>, budget = 1_000_000n): number => {
+    const site = candidate({ offer, creditLeft: microcredits(1_000n), ...change })
+    const demand = { job: goodJob, tasks: 100, budgetLeft: microcredits(budget) }
+    return sitesToFill(Array<Candidate>(200).fill(site), 8, demand).length
+  }
+  assert.equal(called({}), 50)
+  assert.equal(called({}, 2_000n), 10)
+  assert.equal(called({ creditLeft: microcredits(100n) }), limits.sitesPerRound)
+  assert.equal(called({ offer: goodOffer({ cores_free: 0 }) }), 8)
+  assert.equal(called({ transferSeconds: goodJob.walltime_seconds / 3 }), 8 + 3)
+})
+
+t('[ANNOUNCE-20] tasks go to the free slots of further sites at once, and not to a queue', () => {
+  const market = { ...selfOf(home, fed).market, shortlistSites: 2 }
+  const { coresFree } = capacity()
+  const [world, first, ...hosts] = federation(6, [{ market }])
+  const job = remote({ tasks: `1-${3 * coresFree}`, array: 1 })
+  let silent: Site | undefined
+  const isLost = ({ kind }: Message, from: Site): boolean =>
+    kind === 'answer' && (silent ??= from) === from
+  submitKeeping(world, first!, job, isLost)
+  pass(world, market.windowMs + 1, isLost)
+  const placed = [...view(first!).entries('homeContracts')].map(([, one]) => one.committed)
+  assert.equal(placed, [coresFree, coresFree, coresFree])
+  assert.equal(hosts.filter((site) => hostTranches(site).length > 0).length, 3)
+  const [, followUp] = [...view(first!).entries('auctions')].at(-1)!
+  assert.equal([followUp.round, followUp.entries[silent!.name]?.kind], [2, 'unfit'])
 })
 
 t('[ANNOUNCE-12] a call by gossip may be answered by whom the job does not rule out', () => {

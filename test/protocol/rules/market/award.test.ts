@@ -149,7 +149,7 @@ t('[AWARD-3] free slots everywhere come before queue slots anywhere', () => {
     entry('b', { cap: 2, slots: 2, queue: 5 }),
   ]
   const given = (tasks: number, budget = 1_000n): string =>
-    allot(ranked, tasks, microcredits(budget))
+    allot(ranked, tasks, microcredits(budget), 'cheapest')
       .map((one) => `${one.host[0]}${one.tasks}`)
       .join(' ')
   assert.equal(given(0), '')
@@ -160,6 +160,17 @@ t('[AWARD-3] free slots everywhere come before queue slots anywhere', () => {
   assert.equal(given(99), 'a6 b7')
   assert.equal(given(9, 0n), '')
   assert.equal(given(9, 4n), 'a2 b1')
+})
+
+t('[AWARD-3] queues are filled in waves, unless the price or the rank decides', () => {
+  const a = entry('a', { cap: 1, slots: 1, queue: 5 })
+  const b = entry('b', { cap: 2, slots: 2, queue: 5 })
+  const given = (ranked: readonly RankedBid[], tasks: number): number[] =>
+    allot(ranked, tasks, microcredits(1_000n), 'balanced').map((one) => one.tasks)
+  assert.equal(given([a, b], 6), [2, 4])
+  assert.equal(given([a, b], 9), [3, 6])
+  assert.equal(given([a, b], 99), [6, 7])
+  assert.equal(given([{ ...a, rank: 1n }, b], 9), [6, 3])
 })
 
 /** One task after the other: to the best with a free slot, else to the best with a queue slot. */
@@ -197,7 +208,7 @@ t('[AWARD-3] nobody gets more than it offered, its credit and the budget; no les
   for (let round = 0; round < 3_000; round++) {
     const ranked = rankBids(draw.pick(policies), drawBids(draw))
     const [tasks, budget] = [draw.int(12), draw.int(16)]
-    const allotments = allot(ranked, tasks, microcredits(BigInt(budget)))
+    const allotments = allot(ranked, tasks, microcredits(BigInt(budget)), 'cheapest')
     const byHost = new Map(allotments.map((one) => [one.host, one.tasks]))
     assert.equal(byHost.size, allotments.length, 'one allotment a host')
     const given = ranked.map(({ bid }) => byHost.get(bid.host) ?? 0)

@@ -77,5 +77,7 @@ t('more may run than was promised; what is overdue is no slot more', () => {
   assert.equal(three.freeMs, [70, 80, 90])
   const ending = lanesOf({ slots: 2, ranMs: [101, 102, 5, 6], queued: 0, taskMs })
   assert.equal(ending.freeMs, [94, 95])
+  const unreported = lanesOf({ slots: 2, ranMs: [91, 92, 5, 6], queued: 0, taskMs })
+  assert.equal(unreported.freeMs, [94, 95], 'the next task is reported before the previous end')
   assert.equal(lanesOf({ slots: 1, ranMs: [250], queued: 0, taskMs }).freeMs, [150])
 })
