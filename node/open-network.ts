@@ -18,6 +18,7 @@ import type { Logger } from './system/logger.ts'
 
 interface NetworkParts {
   readonly config: Config
+  readonly current: { readonly config: Config }
   readonly keys: { readonly network: { readonly secretKey: Uint8Array } }
   readonly self: Self
   readonly tables: Tables
@@ -51,6 +52,7 @@ export function openNetwork(
     onJoin: (encoded) => admit(watchers, loop, encoded),
     onRequest: (from, request) => serving.request(from, request),
     onFetch: (from, header, signal) => serving.fetch(from, header, signal),
+    bandwidth: () => parts.current.config.network.bandwidth,
     log: (level, text, fields) => logger.with({ part: 'net' }).log(level, text, fields),
     ...(options.links && { bounds: { linkIdleMs: options.links.idleMs } }),
   })

@@ -1,8 +1,8 @@
 // `gridnode peers`: lists the other members of the federation, as seen by the daemon.
 
-import type { PeerRow } from '../../node/http/api/jobs.ts'
+import type { PeerRow, PeerTransfer } from '../../node/http/api/jobs.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
-import { formatDuration } from '../../protocol/base/units.ts'
+import { formatBytes, formatDuration } from '../../protocol/base/units.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes } from '../base/failure.ts'
 import { credits, jsonText, plural, printable, table } from '../base/output.ts'
@@ -14,7 +14,8 @@ export const peers: Command = {
   about:
     'Lists the other sites of the federation, with their connection state and the credit limit ' +
     'in each direction. A positive balance is owed to this site. The version is shown as - if ' +
-    'the site is too old to report it or has not connected since the daemon started.',
+    'the site is too old to report it or has not connected since the daemon started. Below the ' +
+    'table are the rate and transport of the last large transfer from and to each site.',
   options: {
     all: {
       kind: 'flag',
@@ -73,6 +74,8 @@ function peersText(context: Context, rows: readonly PeerRow[], addresses: boolea
     { width: terminal.out.columns(), style },
   )
   for (const row of rows) {
+    if (row.received) text += `${row.site}: last received ${transferText(row.received)}\n`
+    if (row.sent) text += `${row.site}: last sent ${transferText(row.sent)}\n`
     if (row.frozen) text += `${row.site}: ${frozenText(row.site)}\n`
     if (row.trouble !== undefined) text += `${row.site}: ${printable(row.trouble)}\n`
     if (addresses) {
@@ -81,6 +84,12 @@ function peersText(context: Context, rows: readonly PeerRow[], addresses: boolea
     }
   }
   return text
+}
+
+function transferText({ transport, connections, bytesPerSecond }: PeerTransfer): string {
+  const how =
+    transport === 'striped' ? `striped over ${plural(connections, 'connection')}` : 'single stream'
+  return `at ${formatBytes(bytesPerSecond)}/s, ${how}`
 }
 
 function frozenText(site: string): string {

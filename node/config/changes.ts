@@ -23,6 +23,7 @@ const liveSections = new Set([
   'dataset',
 ])
 const liveKeys = new Set([
+  'network.bandwidth',
   'scheduler.draining',
   'scheduler.speed',
   'limits.jobs_open',

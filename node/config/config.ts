@@ -44,6 +44,8 @@ export interface Config {
     readonly announce: readonly string[]
     /** Additional addresses of members whose announced addresses are out of date. */
     readonly peers: ReadonlyMap<SiteName, readonly string[]>
+    /** Bytes per second, in each direction. */
+    readonly bandwidth?: number | undefined
   }
   readonly api: { readonly socketMode: number }
   readonly console: ConsoleConfig

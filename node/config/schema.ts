@@ -118,6 +118,12 @@ export const sections = {
       {},
       { example: '"site-b.example" = ["/ip4/192.0.2.7/tcp/7700"]' },
     ),
+    bandwidth: optionalKey(
+      'Maximum number of bytes per second for all file transfers with other sites together, in ' +
+        'each direction. Messages, and transfers from and to URLs, do not count.',
+      fields.bytes({ min: 2 ** 20, max: tebibyte }),
+      { otherwise: 'no limit', example: '"50MiB"' },
+    ),
   }),
   api: v.object({
     socket_mode: key(

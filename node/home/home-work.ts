@@ -88,8 +88,10 @@ export async function fetchResult(
     } else {
       await fetchTree({
         source: {
+          prepare: (bytes) => parts.network.prepare(host, bytes),
           fetch: (header, stop, bytes) => parts.network.fetch(host, header, stop, bytes),
         },
+        bytesExpected: known?.report?.tree_bytes ?? 0,
         scope: `out/${tranche}/${task}`,
         treeHash,
         store: parts.store,

@@ -6,6 +6,7 @@
 //
 // For a large transfer, the server's first frame carries a ticket for a channel (channel.ts), and
 // all other frames use that connection. The stream stays open, and closing it ends the transfer.
+// This single stream is the fallback for a large transfer that cannot be striped (striped-send.ts).
 
 import type { Connection, Stream } from '@libp2p/interface'
 import { limits } from '../../protocol/base/limits.ts'
@@ -23,7 +24,7 @@ import { openReadingPipe, openWritingPipe, type Channel } from './socket-pipe.ts
 const countBytes = 8
 const idleFrame = frameOf(frameKind.idle, new Uint8Array(0))
 
-function endFrame(total: number): Uint8Array {
+export function endFrame(total: number): Uint8Array {
   const body = new Uint8Array(countBytes)
   new DataView(body.buffer).setBigUint64(0, BigInt(total))
   return frameOf(frameKind.end, body)
@@ -108,11 +109,16 @@ async function finishBoth(pipe: PipeEnd, control: PipeEnd): Promise<void> {
   if (pipe !== control) await control.finish()
 }
 
-async function checkCount(pipe: ReadingPipe, bytes: number, total: number): Promise<void> {
+/** Reads the body of an end frame. */
+export async function readCount(pipe: ReadingPipe, bytes: number): Promise<number> {
   if (bytes !== countBytes) throw failure('malformed', `invalid end frame of ${bytes} bytes`)
   const body = await readBody(pipe, bytes)
-  const count = new DataView(body.buffer, body.byteOffset).getBigUint64(0)
-  if (count !== BigInt(total)) {
+  return Number(new DataView(body.buffer, body.byteOffset).getBigUint64(0))
+}
+
+async function checkCount(pipe: ReadingPipe, bytes: number, total: number): Promise<void> {
+  const count = await readCount(pipe, bytes)
+  if (count !== total) {
     throw failure('broken', `the server sent ${count} bytes, but ${total} were received`)
   }
 }

@@ -11,6 +11,7 @@
 import type { Server, Socket } from 'node:net'
 import { connect, createServer, type ConnectionOptions, type TLSSocket } from 'node:tls'
 import type { Connection } from '@libp2p/interface'
+import type { Multiaddr } from '@multiformats/multiaddr'
 import { toHex } from '../../protocol/base/crypto.ts'
 import { clock } from '../system/clock.ts'
 import { entropy } from '../system/entropy.ts'
@@ -138,15 +139,36 @@ export interface TcpEndpoint {
   readonly port: number
 }
 
-/** Returns the peer's listening endpoint, or undefined if it is unknown or not plain TCP. */
-export function tcpEndpointOf({ direction, remoteAddr }: Connection): TcpEndpoint | undefined {
-  const [at, tcp, ...more] = remoteAddr.getComponents()
+/**
+ * Returns the peer's listening endpoint, or undefined if it is unknown or not plain TCP. For an
+ * inbound connection, it is the only one of the peer's `addresses` with the same host.
+ */
+export function tcpEndpointOf(
+  { direction, remoteAddr }: Connection,
+  addresses: readonly Multiaddr[] = [],
+): TcpEndpoint | undefined {
+  const remote = endpointAt(remoteAddr)
+  if (!remote || direction === 'outbound') return remote
+  const matching = addresses.map(endpointAt).filter((one) => one?.host === remote.host)
+  return matching.length === 1 ? matching[0] : undefined
+}
+
+function endpointAt(address: Multiaddr): TcpEndpoint | undefined {
+  const [at, tcp, ...more] = address.getComponents()
   const isPlain =
     /^(ip4|ip6|dns|dns4|dns6)$/.test(at?.name ?? '') &&
     tcp?.name === 'tcp' &&
     more.every(({ name }) => name === 'p2p')
-  if (direction !== 'outbound' || !isPlain || at?.value === undefined) return undefined
+  if (!isPlain || at?.value === undefined) return undefined
   return { host: at.value, port: Number(tcp.value) }
+}
+
+/**
+ * Opens the connection of a channel; every channel starts here. Node ignores `onread` for TLS over
+ * an existing socket, so TLS opens the socket itself.
+ */
+function connectTo(endpoint: TcpEndpoint, options: ConnectionOptions): TLSSocket {
+  return connect({ ...options, ...endpoint })
 }
 
 /** Connects to a channel with its ticket. @throws Failure `down` */
@@ -166,7 +188,6 @@ export function openChannel(
   const psk = Buffer.from(ticket.subarray(nameBytes))
   const options: ConnectionOptions & { readonly onread: OnRead } = {
     ...tls,
-    ...endpoint,
     // No certificate authority is trusted.
     ca: [],
     rejectUnauthorized: true,
@@ -175,7 +196,7 @@ export function openChannel(
     onread: inbox.onread,
   }
   return new Promise((resolve, reject) => {
-    const socket = connect(options)
+    const socket = connectTo(endpoint, options)
     const fail = (cause: unknown): void => {
       stop()
       socket.destroy()

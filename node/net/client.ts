@@ -1,4 +1,5 @@
-// Sends requests to members and reads bulk streams from them.
+// Sends requests to members and reads bulk streams from them. A large transfer is striped over
+// several connections if the peer supports it, and is a single stream otherwise.
 
 import type { Connection, Stream } from '@libp2p/interface'
 import { assert } from '../../protocol/base/assert.ts'
@@ -15,12 +16,17 @@ import type { NetBounds } from './limits.ts'
 import type { Links } from './links.ts'
 import type { Known, Members } from './members.ts'
 import type { Protocols } from './serve.ts'
+import { openStripedPool, type StripedPool } from './striped-pool.ts'
+import { openStripedSession, type StripedSession } from './striped-receive.ts'
+import { singleStream, type Traffic, type TrafficSource } from './traffic.ts'
 
 export interface ClientParts {
   readonly protocols: Protocols
   readonly members: Members
   readonly links: Links
   readonly bulk: BulkPool
+  readonly striped: StripedPool
+  readonly traffic: Traffic
   readonly bounds: NetBounds
   readonly counters: Counters
 }
@@ -45,8 +51,8 @@ async function openStream(
   }
 }
 
-export function clientOf(parts: ClientParts): Pick<Network, 'request' | 'fetch'> {
-  const { bounds, bulk, counters, links, members, protocols } = parts
+export function clientOf(parts: ClientParts): Pick<Network, 'request' | 'prepare' | 'fetch'> {
+  const { bounds, bulk, counters, links, members, protocols, striped, traffic } = parts
 
   function known(site: SiteName): Known {
     const found = members.bySite(site)
@@ -56,6 +62,42 @@ export function clientOf(parts: ClientParts): Pick<Network, 'request' | 'fetch'>
 
   /** Peers whose channel could not be opened, with the monotonic time of the next attempt. */
   const withoutChannel = new Map<string, number>()
+
+  async function* fetchSingle(
+    peer: Known,
+    header: string,
+    { isLarge, signal }: { readonly isLarge: boolean; readonly signal: AbortSignal },
+  ): AsyncGenerator<Uint8Array, void, undefined> {
+    const { connection, release } = await bulk.acquire(peer, signal)
+    const useChannel = isLarge && (withoutChannel.get(peer.id) ?? 0) <= clock.monotonicMs()
+    const endpoint = useChannel ? tcpEndpointOf(connection) : undefined
+    let isBlocked = false
+    const follow =
+      endpoint &&
+      ((ticket: Uint8Array) =>
+        openChannel(endpoint, ticket, { bounds, signal }).catch((error: unknown) => {
+          isBlocked = true
+          throw error
+        }))
+    async function* read(protocol: string | string[]): AsyncGenerator<Uint8Array, void, undefined> {
+      const stream = await openStream(connection, protocol, signal)
+      yield* readBulk(stream, header, { bounds, signal, follow })
+    }
+    try {
+      if (!follow) return yield* read(protocols.fetch)
+      try {
+        yield* read([protocols.channel, protocols.fetch])
+      } catch (error) {
+        if (!isBlocked || signal.aborted) throw error
+        // Something between the sites, such as a firewall, blocks the additional connection.
+        counters.add('channelsFailed')
+        withoutChannel.set(peer.id, clock.monotonicMs() + bounds.bulkRedialMs)
+        yield* read(protocols.fetch)
+      }
+    } finally {
+      release()
+    }
+  }
 
   return {
     async request(to, text, { timeoutMs, signal: caller }) {
@@ -88,48 +130,69 @@ export function clientOf(parts: ClientParts): Pick<Network, 'request' | 'fetch'>
         held?.release()
       }
     },
+    prepare(to, bytesExpected) {
+      const peer = members.bySite(to)
+      if (peer && bytesExpected >= bounds.channelBytesMin && isDialable(peer)) striped.prepare(peer)
+    },
     async *fetch(to, header, signal, bytesExpected = 0) {
       const bytes = Buffer.byteLength(header)
       assert(bytes <= bounds.fetchHeaderBytes, 'a fetch header must not exceed 1 MiB')
       const peer = known(to)
       if (signal.aborted) throw failure('aborted', 'the bulk stream was aborted', signal.reason)
       counters.add('fetchesSent')
-      const { connection, release } = await bulk.acquire(peer, signal)
-      const useChannel =
-        bytesExpected >= bounds.channelBytesMin &&
-        (withoutChannel.get(peer.id) ?? 0) <= clock.monotonicMs()
-      const endpoint = useChannel ? tcpEndpointOf(connection) : undefined
-      let isBlocked = false
-      const follow =
-        endpoint &&
-        ((ticket: Uint8Array) =>
-          openChannel(endpoint, ticket, { bounds, signal }).catch((error: unknown) => {
-            isBlocked = true
-            throw error
-          }))
-      async function* read(
-        protocol: string | string[],
-      ): AsyncGenerator<Uint8Array, void, undefined> {
-        const stream = await openStream(connection, protocol, signal)
-        for await (const part of readBulk(stream, header, { bounds, signal, follow })) {
+      const isLarge = bytesExpected >= bounds.channelBytesMin && isDialable(peer)
+      const held = await striped.acquire(peer, { isLarge, signal })
+      try {
+        const session = held?.session
+        const source =
+          session?.read(header, signal) ?? fetchSingle(peer, header, { isLarge, signal })
+        const transport: TrafficSource['transport'] = () =>
+          session ? { transport: 'striped', connections: session.connections() } : singleStream
+        const metering = { peer: peer.id, direction: 'received', signal, transport } as const
+        for await (const part of traffic.meter(source, metering)) {
           counters.add('fetchBytesReceived', part.byteLength)
           yield part
         }
-      }
-      try {
-        if (!follow) return yield* read(protocols.fetch)
-        try {
-          yield* read([protocols.channel, protocols.fetch])
-        } catch (error) {
-          if (!isBlocked || signal.aborted) throw error
-          // Something between the sites, such as a firewall, blocks the additional connection.
-          counters.add('channelsFailed')
-          withoutChannel.set(peer.id, clock.monotonicMs() + bounds.bulkRedialMs)
-          yield* read(protocols.fetch)
-        }
       } finally {
-        release()
+        held?.release()
       }
     },
   }
+}
+
+function isDialable(peer: Known): boolean {
+  return peer.addresses.length > 0
+}
+
+/** Creates the pool of striped sessions. Their streams use the link, which needs no handshake. */
+export function stripedPoolOf(parts: Omit<ClientParts, 'striped'>): StripedPool {
+  const { bounds, bulk, counters, links, protocols, traffic } = parts
+  async function open(peer: Known, signal: AbortSignal): Promise<StripedSession> {
+    const linked = links.get(peer.id)?.connection
+    // A dial finds the address at which the peer is reachable.
+    const { connection, release } =
+      linked && tcpEndpointOf(linked, peer.addresses)
+        ? { connection: linked, release: () => undefined }
+        : await bulk.acquire(peer, signal)
+    try {
+      const endpoint = tcpEndpointOf(connection, peer.addresses)
+      if (!endpoint) throw failure('down', `${peer.site} has no reachable TCP address`)
+      const rate = traffic.transfersOf(peer.id).received?.bytesPerSecond
+      const session = await openStripedSession({
+        bounds,
+        signal,
+        bytesPerMs: rate && rate / 1_000,
+        bandwidth: traffic.bandwidth,
+        openStream: () => openStream(connection, protocols.striped, signal),
+        openChannel: (ticket, closed) => openChannel(endpoint, ticket, { bounds, signal: closed }),
+      })
+      session.closed.addEventListener('abort', release, { once: true })
+      if (session.closed.aborted) release()
+      return session
+    } catch (error) {
+      release()
+      throw error
+    }
+  }
+  return openStripedPool({ bounds, open, onFailed: () => counters.add('stripedSessionsFailed') })
 }

@@ -19,6 +19,9 @@ export const frameKind = {
   idle: 9,
   channel: 10,
   attachment: 11,
+  block: 12,
+  credit: 13,
+  sent: 14,
 } as const
 
 export interface FrameHeader {

@@ -23,6 +23,18 @@ export type GossipTopic = 'offers' | 'announcements'
  */
 export type GossipVerdict = 'accept' | 'keep' | 'ignore' | 'reject'
 
+export interface MeasuredTransfer {
+  readonly transport: 'striped' | 'single'
+  readonly connections: number
+  readonly bytesPerSecond: number
+}
+
+/** The last large transfer in each direction since startup. */
+export interface PeerTransfers {
+  readonly received?: MeasuredTransfer
+  readonly sent?: MeasuredTransfer
+}
+
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error'
 
 export interface NetworkOptions {
@@ -53,6 +65,8 @@ export interface NetworkOptions {
    * once the next one is requested.
    */
   onFetch(from: SiteName, header: string, signal: AbortSignal): AsyncIterable<Uint8Array>
+  /** Returns the current limit on bulk streams, in bytes per second and direction. */
+  readonly bandwidth?: () => number | undefined
   readonly log?: (level: LogLevel, text: string, fields: Record<string, unknown>) => void
   /** Overrides the defaults in limits.ts, for unusual links. */
   readonly bounds?: Partial<NetBounds>
@@ -95,7 +109,7 @@ export interface Network {
     options: { readonly timeoutMs: number; readonly signal?: AbortSignal },
   ): Promise<string>
   /**
-   * Reads a bulk stream on a separate connection, or on a faster channel if many bytes are
+   * Reads a bulk stream on a separate connection, or on faster channels if many bytes are
    * expected. Throws unless the server's end frame is received. Each part is valid until the next
    * one is requested.
    */
@@ -105,6 +119,9 @@ export interface Network {
     signal: AbortSignal,
     bytesExpected?: number,
   ): AsyncIterable<Uint8Array>
+  /** Opens the connections for a later `fetch`, if it is large. */
+  prepare(to: SiteName, bytesExpected: number): void
+  transfersWith(site: SiteName): PeerTransfers
   counters(): Record<string, number>
   stop(): Promise<void>
 }

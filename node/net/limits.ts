@@ -58,7 +58,7 @@ export const netBounds = {
   // Bulk streams.
   fetchHeaderBytes: mebibyte,
   fetchFrameBytes: 256 * 1024,
-  /** Transfers of at least this size get a dedicated connection (channel.ts). */
+  /** Transfers of at least this size get dedicated connections (channel.ts). */
   channelBytesMin: 8 * mebibyte,
   channelFrameBytes: mebibyte,
   fetchStreamsPerPeer: 16,
@@ -70,6 +70,14 @@ export const netBounds = {
   bulkIdleMs: 20_000,
   /** After a failed dial for a transfer, the message connection is used for this long. */
   bulkRedialMs: 60_000,
+
+  // Striped transfers. Beyond a limit on sessions, a transfer is a single stream.
+  /** The reader's buffer for each session, which also bounds the bytes in flight. */
+  stripedBufferBytes: 48 * mebibyte,
+  stripedSessionsPerPeer: 4,
+  stripedSessionsMax: 8,
+  stripedSessionsServedMax: 32,
+  stripedIdleMs: 10_000,
 
   // All streams.
   readBufferBytes: mebibyte,

@@ -14,7 +14,7 @@ import { advertisedAddresses } from './addresses.ts'
 import { assemble, type Node } from './assemble.ts'
 import { openBulkPool, type BulkPool } from './bulk.ts'
 import { openChannelListener, type ChannelListener } from './channel.ts'
-import { clientOf } from './client.ts'
+import { clientOf, stripedPoolOf } from './client.ts'
 import { openConnectionLimits } from './connection-limits.ts'
 import { openDialer } from './dial.ts'
 import { failure } from './failure.ts'
@@ -27,6 +27,8 @@ import { netBounds, type NetBounds } from './limits.ts'
 import { openLinks, type Links } from './links.ts'
 import { openMembers, type Known, type Members } from './members.ts'
 import { protocolsOf, serveProtocols, type Protocols } from './serve.ts'
+import type { StripedPool } from './striped-pool.ts'
+import { openTraffic, type Traffic } from './traffic.ts'
 
 export { joinVia } from './join.ts'
 
@@ -97,6 +99,8 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
     },
   }
   const channels = openChannelListener(bounds)
+  const traffic = openTraffic(bounds, options.bandwidth ?? (() => undefined))
+  const striped = stripedPoolOf({ protocols, members, links, bulk, traffic, bounds, counters })
   const parts: Parts = {
     libp2p,
     announce,
@@ -104,6 +108,8 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
     members,
     links,
     bulk,
+    striped,
+    traffic,
     channels,
     bounds,
     counters,
@@ -129,6 +135,8 @@ interface Parts {
   readonly members: Members
   readonly links: Links
   readonly bulk: BulkPool
+  readonly striped: StripedPool
+  readonly traffic: Traffic
   readonly channels: ChannelListener
   readonly bounds: NetBounds
   readonly counters: Counters
@@ -136,6 +144,7 @@ interface Parts {
 }
 
 async function stopAll(parts: Parts): Promise<void> {
+  parts.striped.stop()
   parts.links.stop()
   parts.bulk.stop()
   parts.channels.stop()
@@ -182,6 +191,7 @@ function networkOf(parts: Parts, gossip: Gossip, onPeer: NetworkOptions['onPeer'
     },
     publish: (topic, text, options) => gossip.publish(topic, text, options),
     ...clientOf(parts),
+    transfersWith: (site) => parts.traffic.transfersOf(members.bySite(site)?.id ?? ''),
     counters: () => ({
       ...counters.all(),
       peersUp: links.up().length,

@@ -16,6 +16,8 @@ import type { NetBounds } from './limits.ts'
 import type { Links } from './links.ts'
 import type { Known, Members } from './members.ts'
 import { openRate } from './rate.ts'
+import { serveStriped } from './striped-send.ts'
+import { singleStream, type Traffic, type TrafficSource } from './traffic.ts'
 
 export interface Protocols {
   readonly message: string
@@ -23,6 +25,8 @@ export interface Protocols {
   readonly fetch: string
   /** Like `fetch`, but the server may respond on a channel. */
   readonly channel: string
+  /** Sessions of striped transfers. */
+  readonly striped: string
   readonly join: string
 }
 
@@ -32,6 +36,7 @@ export function protocolsOf(federation: string): Protocols {
     request: `/gridnode/${federation}/request/1`,
     fetch: `/gridnode/${federation}/fetch/1`,
     channel: `/gridnode/${federation}/fetch/2`,
+    striped: `/gridnode/${federation}/fetch/3`,
     join: joinProtocol(federation),
   }
 }
@@ -43,6 +48,7 @@ export interface ServeParts {
   readonly members: Members
   readonly links: Links
   readonly channels: ChannelListener
+  readonly traffic: Traffic
   log: NonNullable<NetworkOptions['log']>
 }
 
@@ -97,6 +103,16 @@ export async function serveProtocols(libp2p: Node, parts: ServeParts): Promise<v
       maxOutboundStreams: bounds.requestStreamsPerPeer,
     },
   )
+  const metered = (
+    from: Known,
+    header: string,
+    source: Pick<TrafficSource, 'signal' | 'transport'>,
+  ) =>
+    parts.traffic.meter(options.onFetch(from.site, header, source.signal), {
+      ...source,
+      peer: from.id,
+      direction: 'sent',
+    })
   const serveFetches = (protocol: string, channels?: ChannelListener): Promise<void> =>
     libp2p.handle(
       protocol,
@@ -106,7 +122,8 @@ export async function serveProtocols(libp2p: Node, parts: ServeParts): Promise<v
           bounds,
           counters,
           channels,
-          open: (header, signal) => options.onFetch(from.site, header, signal),
+          open: (header, signal) =>
+            metered(from, header, { signal, transport: () => singleStream }),
           onInternalError: onInternalError('fetch'),
         })
         countFailure(served, 'fetch')
@@ -118,6 +135,34 @@ export async function serveProtocols(libp2p: Node, parts: ServeParts): Promise<v
     )
   await serveFetches(protocols.fetch)
   await serveFetches(protocols.channel, parts.channels)
+  let sessions = 0
+  await libp2p.handle(
+    protocols.striped,
+    forMembers((stream, from) => {
+      const isBusy = sessions >= bounds.stripedSessionsServedMax
+      if (isBusy) counters.add('stripedSessionsRefused')
+      else sessions += 1
+      const served = serveStriped(stream, {
+        bounds,
+        counters,
+        channels: isBusy ? undefined : parts.channels,
+        open: (header, signal, connections) =>
+          metered(from, header, {
+            signal,
+            transport: () => ({ transport: 'striped', connections: connections() }),
+          }),
+        onInternalError: onInternalError('fetch'),
+      })
+      countFailure(
+        served.finally(() => (sessions -= isBusy ? 0 : 1)),
+        'fetch',
+      )
+    }),
+    {
+      maxInboundStreams: 2 * bounds.stripedSessionsPerPeer,
+      maxOutboundStreams: 2 * bounds.stripedSessionsPerPeer,
+    },
+  )
   const { onJoin } = options
   if (!onJoin) return
   const joins = openRate(bounds.joinsPerMinute, limits.sitesMax)

@@ -2,8 +2,9 @@
 // Each chunk is verified and stored as it arrives, so a fetch after an interruption requests only
 // the rest. A chunk that another fetch has requested is awaited instead of requested twice.
 //
-// Each fetch buffers at most three large chunks. The caller's signal aborts everything. The source
-// has a timeout for a silent peer, and each request has one that depends on its size.
+// A fetch has at most two requests in progress, and each buffers at most three large chunks. The
+// caller's signal aborts everything. The source has a timeout for a silent peer, and each request has
+// one that depends on its size.
 
 import type { Hash } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
@@ -26,6 +27,8 @@ import { loadPackedTree, treeRefused, withAttributes } from './stored-tree.ts'
 
 /** One peer. Its stream ends only after the peer has sent everything; an interruption throws. */
 export interface ChunkSource {
+  /** Announces a transfer of about this size, so that its connections open early. */
+  prepare?(bytesExpected: number): void
   fetch(header: string, signal: AbortSignal, bytesExpected: number): AsyncIterable<Uint8Array>
 }
 
@@ -49,6 +52,8 @@ export interface FetchOptions {
   readonly onProgress?: (progress: TransferProgress) => void
   /** Maximum total size of the tree's files, as previously declared by its owner. */
   readonly bytesMax?: number
+  /** An estimate of that size. The default is `bytesMax`. */
+  readonly bytesExpected?: number
 }
 
 /** The destination of fetched chunks. `put` verifies a chunk against its hash. */
@@ -59,7 +64,6 @@ export interface ChunkTransfer extends Pick<FetchOptions, 'source' | 'scope' | '
   readonly store: ChunkSink
 }
 
-const requestBytes = 256 * 1024 * 1024
 const triesMax = 3
 /** A transfer slower than 32 KB/s eventually times out. The received chunks are retained. */
 const bytesPerMsMin = 32
@@ -107,7 +111,8 @@ export async function fetchSelected(
   options: FetchOptions,
   select: (manifest: Manifest) => readonly ManifestFile[],
 ): Promise<Manifest> {
-  const { store, owner } = options
+  const { store, owner, bytesExpected = options.bytesMax ?? 0 } = options
+  options.source.prepare?.(bytesExpected)
   const { manifest, packing } = await fetchManifest(options)
   const { bytesMax = Infinity } = options
   if (sizeOf(manifest) > bytesMax) {
@@ -158,12 +163,14 @@ function expectedOf(store: ChunkSink): Expected {
   return expected
 }
 
+/** The buffers of a sequence of requests. */
+type Slots = { buffer: Buffer; busy: Promise<void> }[]
+
 /** The state of one fetch. `left` maps the pending chunks to their lengths, if known. */
 interface FetchState {
   readonly options: ChunkTransfer
   readonly left: Map<Hash, number | undefined>
   readonly tries: Map<Hash, number>
-  readonly slots: { buffer: Buffer; busy: Promise<void> }[]
   bytesLeft: number
   mismatches: number
   report(state: { readonly bytesLeft: number; readonly mismatches: number }): void
@@ -182,7 +189,6 @@ async function fetchChunks(
     options,
     left,
     tries: new Map(),
-    slots: [],
     bytesLeft,
     mismatches: 0,
     report,
@@ -190,12 +196,21 @@ async function fetchChunks(
   report(state)
   if (bytesLeft > 0) await store.requireSpace(bytesLeft)
   const expected = expectedOf(store)
-  while (left.size > 0) {
-    signal.throwIfAborted()
-    const batch = nextBatch(left, expected)
-    if (batch.length > 0) await claimBatch(state, batch)
-    else await awaitOthers(state, expected)
+  const failures: unknown[] = []
+  const request = async (slots: Slots): Promise<void> => {
+    while (left.size > 0 && failures.length === 0) {
+      signal.throwIfAborted()
+      const batch = nextBatch(left, expected)
+      if (batch.length > 0) await claimBatch(state, batch, slots)
+      else await awaitOthers(state, expected)
+    }
   }
+  // The second request uses the line during the round trip between two others.
+  const length = left.size > chunksPerRequest ? 2 : 1
+  await Promise.all(
+    Array.from({ length }, () => request([]).catch((error: unknown) => void failures.push(error))),
+  )
+  if (failures.length > 0) throw failures[0]
 }
 
 async function missingOf(
@@ -215,12 +230,9 @@ async function missingOf(
 /** Returns the next chunks that no fetch has requested, within the limits of one request. */
 function nextBatch(left: FetchState['left'], expected: Expected): Hash[] {
   const batch: Hash[] = []
-  let bytes = 0
-  for (const [hash, length = limits.chunkBytes] of left) {
-    if (expected.has(hash)) continue
-    if (batch.length === chunksPerRequest || bytes + length > requestBytes) break
-    batch.push(hash)
-    bytes += length
+  for (const hash of left.keys()) {
+    if (batch.length === chunksPerRequest) break
+    if (!expected.has(hash)) batch.push(hash)
   }
   return batch
 }
@@ -272,13 +284,13 @@ async function unlessAborted<T>(
   }
 }
 
-async function claimBatch(state: FetchState, batch: readonly Hash[]): Promise<void> {
+async function claimBatch(state: FetchState, batch: readonly Hash[], slots: Slots): Promise<void> {
   const expected = expectedOf(state.options.store)
   for (const hash of batch) expected.set(hash, Promise.withResolvers())
   try {
     // Another fetch may have stored some of them since the last check.
     const missing = await skipArrived(state, batch)
-    if (missing.length > 0) await fetchBatch(state, missing)
+    if (missing.length > 0) await fetchBatch(state, missing, slots)
   } finally {
     for (const hash of batch) {
       expected.get(hash)?.resolve()
@@ -287,7 +299,7 @@ async function claimBatch(state: FetchState, batch: readonly Hash[]): Promise<vo
   }
 }
 
-async function fetchBatch(state: FetchState, batch: readonly Hash[]): Promise<void> {
+async function fetchBatch(state: FetchState, batch: readonly Hash[], slots: Slots): Promise<void> {
   const { source, scope, signal } = state.options
   const stop = new AbortController()
   const bytes = batch.reduce((sum, hash) => sum + (state.left.get(hash) ?? limits.chunkBytes), 0)
@@ -299,12 +311,19 @@ async function fetchBatch(state: FetchState, batch: readonly Hash[]): Promise<vo
       const both = AbortSignal.any([ends, stop.signal])
       const header = encodeRequest({ scope, hashes: batch })
       const iterator = source.fetch(header, both, bytes)[Symbol.asyncIterator]()
+      let interrupt = (_: unknown): void => undefined
+      aborted.catch((reason: unknown) => interrupt(reason))
       const reader = openFrameReader(async () => {
-        const next = await Promise.race([iterator.next(), aborted])
+        // `Promise.race` would keep every part referenced until the request ends.
+        const next = await new Promise<IteratorResult<Uint8Array>>((resolve, reject) => {
+          ends.throwIfAborted()
+          interrupt = reject
+          iterator.next().then(resolve, reject)
+        })
         return next.done ? undefined : next.value
       })
       try {
-        await receiveBatch(state, batch, reader)
+        await receiveBatch(state, batch, { reader, slots })
       } finally {
         stop.abort()
         // Not awaited, because a source that ignores its signal must not delay the caller.
@@ -329,9 +348,9 @@ function interrupted(cause: unknown): StagingError {
 async function receiveBatch(
   state: FetchState,
   batch: readonly Hash[],
-  reader: FrameReader,
+  { reader, slots }: { readonly reader: FrameReader; readonly slots: Slots },
 ): Promise<void> {
-  const { left, slots } = state
+  const { left } = state
   const failures: unknown[] = []
   const small: Promise<void>[] = []
   const store = (hash: Hash, bytes: Buffer): Promise<void> =>

@@ -203,7 +203,8 @@ export const siteEndpoints = [
       ok(
         peerRows(tables, self, clock.now(), (site) => network.clockAheadMs(site)).map((row) => {
           const version = network.versionOf(row.site as SiteName)
-          return version === undefined ? row : { ...row, version }
+          const transfers = network.transfersWith(row.site as SiteName)
+          return { ...row, ...(version !== undefined && { version }), ...transfers }
         }),
       ),
   ),

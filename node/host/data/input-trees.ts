@@ -45,6 +45,7 @@ export function inputTreesOf(
 ): InputTrees {
   const { id, home, contract, inputs } = tranche
   const source: FetchOptions['source'] = {
+    prepare: (bytes) => network.prepare(home, bytes),
     fetch: (header, stop, bytes) => network.fetch(home, header, stop, bytes),
   }
   /** @param bytesMax the input size on which the bid was based */

@@ -408,6 +408,13 @@ export interface OfferRow extends OfferDataFields {
   readonly reasons?: readonly string[]
 }
 
+export interface PeerTransfer {
+  /** `striped` uses parallel connections; `single` is one stream, as with older versions. */
+  readonly transport: 'striped' | 'single'
+  readonly connections: number
+  readonly bytesPerSecond: number
+}
+
 export interface PeerRow {
   readonly site: string
   readonly state: 'up' | 'idle' | 'down'
@@ -415,6 +422,9 @@ export interface PeerRow {
   readonly admittedBy: string
   /** Absent if the site has not been linked since startup, or is too old to send its version. */
   readonly version?: string
+  /** The last transfer of 8 MiB or more from the peer, and to it, since startup. */
+  readonly received?: PeerTransfer
+  readonly sent?: PeerTransfer
   readonly offerAgeSeconds?: number
   /** Credit limits in microcredits: how much the peer may owe this site, and the reverse. */
   readonly creditGiven: string

@@ -29,6 +29,8 @@ const lineSeconds = (sizeBytes * 8) / (megabitsPerSecond * 1e6)
 interface Timing {
   readonly total: number
   readonly transfer: number
+  /** The time before the transfer. */
+  readonly lead: number
 }
 
 export async function figures(ctx: Context, program: string): Promise<Figure[]> {
@@ -73,10 +75,11 @@ async function onLine(ctx: Context, program: string, roundTripMs: number): Promi
       'the line',
       against('transfer', lineSeconds),
     )
+    const leadMs = Math.round(median(all.map(({ lead }) => lead)) * 1_000)
     return [
       timeFigure(`${name}, end to end (goal: ${goal})`, 'the line', against('total', lineSeconds)),
       ...(scp ? [timeFigure(`${name}, end to end (goal: 3)`, 'scp', against('total', scp))] : []),
-      { ...alone, ours: `${alone.ours}, ${peak}` },
+      { ...alone, ours: `${alone.ours} after ${leadMs} ms, ${peak}` },
     ]
   })
 }
@@ -103,7 +106,7 @@ async function timed(receiver: Site, work: () => Promise<unknown>): Promise<Timi
   const marginBytes = 128 * 1024
   const first = samples.findLast(({ bytes }) => bytes < marginBytes)!
   const last = samples.find(({ bytes }) => bytes > samples.at(-1)!.bytes - marginBytes)!
-  return { total, transfer: (last.ms - first.ms) / 1_000 }
+  return { total, lead: (first.ms - samples[0]!.ms) / 1_000, transfer: (last.ms - first.ms) / 1_000 }
 }
 
 function receivedBytes(site: Site): number {
@@ -123,7 +126,7 @@ async function scpSeconds(ctx: Context, { ends }: Line, folder: string): Promise
   mkdirSync('/run/sshd', { recursive: true })
   const options = (...all: string[]): string[] => all.flatMap((one) => ['-o', one])
   const sshd = spawn(ends[1].within[0]!, [
-    ...[...ends[1].within.slice(1), '/usr/sbin/sshd', '-D', '-e', '-f', '/dev/null', '-h', key],
+    ...ends[1].within.slice(1), '/usr/sbin/sshd', '-D', '-e', '-f', '/dev/null', '-h', key,
     ...options(`ListenAddress=${ends[1].address}`, `AuthorizedKeysFile=${key}.pub`, 'PidFile=none'),
     ...options('StrictModes=no', 'PasswordAuthentication=no', 'Subsystem=sftp internal-sftp'),
   ])
@@ -138,9 +141,9 @@ async function scpSeconds(ctx: Context, { ends }: Line, folder: string): Promise
   const times: number[] = []
   for (let round = 0; round < rounds; round++) {
     const args = [
-      ...[...ends[0].within.slice(1), 'scp', '-q', '-B', '-F', '/dev/null', '-i', key],
+      ...ends[0].within.slice(1), 'scp', '-q', '-B', '-F', '/dev/null', '-i', key,
       ...options('StrictHostKeyChecking=no', 'UserKnownHostsFile=/dev/null', 'IdentitiesOnly=yes'),
-      ...[join(folder, 'input'), `${ends[1].address}:${join(folder, 'copy')}`],
+      join(folder, 'input'), `${ends[1].address}:${join(folder, 'copy')}`,
     ]
     const copy = async (): Promise<void> => {
       const { code, err } = await run(ends[0].within[0]!, args)

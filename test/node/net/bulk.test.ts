@@ -102,9 +102,11 @@ t('64 MiB arrive intact, on a connection of their own', async (ctx) => {
     const { a, b } = await pair(ctx, source)
     const got = await read(a.network.fetch(b.name, `${64 * mebibyte}`, never, expected))
     assert.equal(got, { bytes: 64 * mebibyte, hash: source.hash.digest('hex') })
-    assert.equal(a.network.counters()['connections'], 2)
+    assert.equal(a.network.counters()['connections'], expected === 0 ? 2 : 1)
     assert.equal(a.network.counters()['fetchesOnMessageConnection'] ?? 0, 0)
-    assert.equal(b.network.counters()['channelsServed'] ?? 0, expected === 0 ? 0 : 1)
+    const transport = expected === 0 ? 'single' : 'striped'
+    assert.equal(a.network.transfersWith(b.name).received?.transport, transport)
+    assert.equal(b.network.transfersWith(a.name).sent?.transport, transport)
     await Promise.all([a.stop(), b.stop()])
   }
 })
