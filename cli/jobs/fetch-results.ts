@@ -20,6 +20,7 @@ import { taskRowsOf } from './task-rows.ts'
 
 /** More concurrency would not be faster, because the daemon reads from a single disk. */
 const concurrentFetches = 8
+const writeBufferBytes = 2 * 1024 * 1024
 
 export interface Fetch {
   readonly detail: JobDetail
@@ -217,15 +218,16 @@ async function fetchFile(
   try {
     const handle = await open(part, 'wx', file.executable ? 0o777 : 0o666)
     let size = 0
-    try {
+    async function* received(): AsyncIterable<Uint8Array> {
       for await (const chunk of job.resultFile(file.path, signal)) {
-        await handle.writeFile(chunk)
+        yield chunk
         size += chunk.length
         onBytes(chunk.length)
       }
-    } finally {
-      await handle.close()
     }
+    // The stream joins what arrives during one write into the next one, and closes the file.
+    const { pipeline } = process.getBuiltinModule('node:stream/promises')
+    await pipeline(received, handle.createWriteStream({ highWaterMark: writeBufferBytes }))
     if (size !== file.sizeBytes) {
       throw truncatedError(file, size)
     }

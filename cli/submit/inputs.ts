@@ -363,18 +363,24 @@ async function hashFile(
   const handle = await open(file.source, 'r')
   try {
     const chunks: Hash[] = []
-    const buffer = Buffer.allocUnsafe(Math.min(limits.chunkBytes, Math.max(1, file.sizeBytes)))
-    let start = 0
-    while (start < file.sizeBytes) {
-      const bytes = Math.min(limits.chunkBytes, file.sizeBytes - start)
-      const content = buffer.subarray(0, bytes)
+    const buffers: Buffer[] = []
+    const read = async (index: number): Promise<Buffer> => {
+      const start = index * limits.chunkBytes
+      const bytes = Math.max(0, Math.min(limits.chunkBytes, file.sizeBytes - start))
+      const content = (buffers[index % 2] ??= Buffer.allocUnsafe(bytes)).subarray(0, bytes)
       await readFully(handle, content, start, file.source)
+      return content
+    }
+    for (let content = await read(0); content.length > 0;) {
+      const [start, bytes] = [chunks.length * limits.chunkBytes, content.length]
+      // The next chunk is read while this one is hashed.
+      const ahead = read(chunks.length + 1)
       const hash = sha256Hex(content)
       if (!locations.has(hash))
         locations.set(hash, { kind: 'file', path: file.source, start, bytes })
       chunks.push(hash)
-      start += bytes
       onBytes(bytes)
+      content = await ahead
     }
     const { source: _, ...rest } = file
     return { ...rest, chunks }

@@ -10,10 +10,13 @@ import {
 } from '../../node/http/api/chunk-bundle.ts'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Hash } from '../../protocol/base/ids.ts'
+import { limits } from '../../protocol/base/limits.ts'
 import type { Client } from '../base/client.ts'
 import { CommandFailure } from '../base/failure.ts'
 import { transferText, type LiveLine } from '../base/progress.ts'
-import { inputChangedError, readFully, type Snapshot } from './inputs.ts'
+import { inputChangedError, readFully, type ChunkLocation, type Snapshot } from './inputs.ts'
+
+type FileLocation = Extract<ChunkLocation, { kind: 'file' }>
 
 const parallelUploads = 8
 const hashesPerRequest = 4_096
@@ -33,8 +36,14 @@ export async function uploadSnapshot(
   let sent = 0
   const loads = bundled(missing, lengthOf)
   const worker = async (): Promise<void> => {
+    let buffer: Buffer | undefined
     for (let load = loads.pop(); load !== undefined; load = loads.pop()) {
-      await sendChunks(load, snapshot, client)
+      const [first] = load
+      const location = snapshot.chunks.get(first!)!
+      if (location.kind === 'file' && location.bytes > bundledBytesMax) {
+        buffer ??= Buffer.allocUnsafeSlow(limits.chunkBytes)
+        await sendLarge(first!, { location, buffer, client })
+      } else await sendChunks(load, snapshot, client)
       for (const hash of load) sent += lengthOf(hash)
       line.show(transferText('sending', sent, total))
     }
@@ -84,6 +93,19 @@ async function sendChunks(
   for (const hash of load) await client.put(`/v1/chunks/${hash}`, await readAgain(hash, snapshot))
 }
 
+/** The daemon verifies the hash, so the chunk is not hashed again here. */
+async function sendLarge(
+  hash: Hash,
+  { location, buffer, client }: { location: FileLocation; buffer: Buffer; client: Client },
+): Promise<void> {
+  const content = await readInto(buffer.subarray(0, location.bytes), location)
+  try {
+    await client.put(`/v1/chunks/${hash}`, content)
+  } catch (error) {
+    throw sha256Hex(content) === hash ? error : inputChangedError(location.path)
+  }
+}
+
 async function missingChunks(hashes: readonly Hash[], client: Client): Promise<Hash[]> {
   const missing: Hash[] = []
   for (let at = 0; at < hashes.length; at += hashesPerRequest) {
@@ -100,11 +122,15 @@ async function missingChunks(hashes: readonly Hash[], client: Client): Promise<H
 async function readAgain(hash: Hash, snapshot: Snapshot): Promise<Uint8Array> {
   const location = snapshot.chunks.get(hash)!
   if (location.kind === 'memory') return location.content
-  const handle = await open(location.path, 'r')
+  const content = await readInto(Buffer.allocUnsafe(location.bytes), location)
+  if (sha256Hex(content) !== hash) throw inputChangedError(location.path)
+  return content
+}
+
+async function readInto(content: Buffer, { path, start }: FileLocation): Promise<Buffer> {
+  const handle = await open(path, 'r')
   try {
-    const content = Buffer.allocUnsafe(location.bytes)
-    await readFully(handle, content, location.start, location.path)
-    if (sha256Hex(content) !== hash) throw inputChangedError(location.path)
+    await readFully(handle, content, start, path)
     return content
   } finally {
     await handle.close()

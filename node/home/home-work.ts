@@ -8,6 +8,7 @@ import { inputTrees } from '../../protocol/machine/home/inherited-inputs.ts'
 import type { Effect } from '../../protocol/machine/model/effects.ts'
 import { taskKey } from '../../protocol/machine/model/tables.ts'
 import { chunksOf } from '../../protocol/rules/jobs/manifest.ts'
+import { largeBytesMin } from '../../protocol/rules/market/locality/staged.ts'
 import type { Inbox } from '../attachments/inbox.ts'
 import type { Loop } from '../loop/loop.ts'
 import { get, viewOf } from '../loop/tables.ts'
@@ -104,7 +105,14 @@ export async function fetchResult(
     const document = get(parts.loop.tables, 'jobNotes', job)?.document
     const result = { tree: treeHash, task, bytes }
     const pieces = document ? await resultPieces(parts.store, result, document) : []
-    parts.loop.push({ kind: 'resultTaken', ...ids, ...(pieces.length > 0 && { pieces }) })
+    const isLarge = (known?.report?.tree_bytes ?? 0) >= largeBytesMin
+    const measured = isLarge ? parts.network.transfersWith(host).received : undefined
+    parts.loop.push({
+      kind: 'resultTaken',
+      ...ids,
+      ...(pieces.length > 0 && { pieces }),
+      ...(measured && { bytesPerMs: Math.ceil(measured.bytesPerSecond / 1_000) }),
+    })
   } catch (error) {
     if (signal.aborted) return
     const detail = messageOf(error)

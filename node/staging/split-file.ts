@@ -17,6 +17,8 @@ import { StagingError } from './staging-error.ts'
 
 /** Up to this size, allocating a buffer is cheaper than waiting for one from the pool. */
 export const smallChunkBytes = 64 * 1024
+/** One chunk is read and one is written while a third is hashed. */
+const chunkConcurrency = 3
 const { O_NOCTTY, O_NOFOLLOW, O_NONBLOCK, O_RDONLY } = constants
 
 interface ChunkSink {
@@ -68,7 +70,7 @@ async function splitHandle(file: FileHandle, path: string, sink: ChunkSink): Pro
     await sink.put(hash, bytes)
     chunks[index] = hash
   }
-  await inParallel(chunks.keys(), 2, (index) =>
+  await inParallel(chunks.keys(), chunkConcurrency, (index) =>
     sizeBytes <= smallChunkBytes
       ? add(index, Buffer.allocUnsafe(sizeBytes))
       : sink.buffers.lend((buffer) => add(index, buffer)),

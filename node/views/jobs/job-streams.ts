@@ -218,8 +218,15 @@ export async function* fileBytes(
   // [STAGE-6] All chunks except the last have the same size.
   const first = Math.floor(offset / limits.chunkBytes)
   let at = first * limits.chunkBytes
-  for (const hash of file.chunks.slice(first) as readonly Hash[]) {
-    const bytes = await store.read(hash)
+  const hashes = file.chunks.slice(first) as readonly Hash[]
+  let ahead: Promise<Buffer | undefined> | undefined
+  for (const [index, hash] of hashes.entries()) {
+    const bytes = await (ahead ?? store.read(hash))
+    // Many callers need only one chunk, so reading ahead starts with the second.
+    const next = index > 0 ? hashes[index + 1] : undefined
+    ahead = next && store.read(next)
+    // The caller may stop before it is awaited.
+    ahead?.catch(() => undefined)
     if (!bytes)
       throw new Error(`chunk ${hash} of ${file.path} is corrupt or missing from the spool`)
     if (at + bytes.length > offset) yield bytes.subarray(Math.max(0, offset - at))

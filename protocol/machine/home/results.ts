@@ -16,6 +16,7 @@ import { acceptIfDue, hasAllResults } from './claims.ts'
 import { firstInputs } from './inherited-inputs.ts'
 import { endOwnTranche } from './local-work.ts'
 import { notePieces } from './locality/site-pieces.ts'
+import { noteResultRate } from './locality/staging.ts'
 import { changeJob, documentOf, placeAgain, withoutTree } from './records.ts'
 import { noteTimeout } from './users/notices.ts'
 import { noteUsed } from './users/queues.ts'
@@ -108,6 +109,7 @@ export function onResultTaken(turn: Turn, event: EventOf<'resultTaken'>): void {
   const known = turn.view.get('homeTasks', taskKey(event.job, event.task))
   if (known?.state !== 'returning' || known.tranche !== event.tranche) return
   notePieces(turn, known.host, event.pieces ?? [])
+  if (event.bytesPerMs !== undefined) noteResultRate(turn, known.host, event.bytesPerMs)
   finish(turn, known)
 }
 

@@ -330,6 +330,8 @@ export type Event = { readonly at: number } & (
       readonly tranche: TrancheId
       /** The large outputs, which remain at the host [PLACE-1]. */
       readonly pieces?: readonly Piece[]
+      /** The measured rate from the host, if the results are large [PLACE-2]. */
+      readonly bytesPerMs?: number
     }
   | {
       readonly kind: 'resultFailed'

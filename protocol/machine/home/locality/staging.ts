@@ -12,6 +12,7 @@ import { change, type Turn } from '../../model/turn.ts'
 import { notePieces } from './site-pieces.ts'
 
 const noRates: SiteRates = { home: [], urls: [], isReporting: false }
+const ofResults = 'results'
 
 /** Handles the newest report of a live tranche. */
 export function noteStaging(turn: Turn, tranche: HomeTranche, report: Report): void {
@@ -41,6 +42,13 @@ export function onInputsServed(turn: Turn, { contract, bytes, ms }: EventOf<'inp
   noteRate(turn, host, { from: 'home', of: contract, transfer, isReported: false })
 }
 
+/** [PLACE-2] The rate of results replaces that of inputs until the latter is measured. */
+export function noteResultRate({ view }: Turn, site: SiteName, bytesPerMs: number): void {
+  const known = view.get('siteRates', site) ?? noRates
+  if (known.home.some(({ of }) => of !== ofResults)) return
+  view.put('siteRates', site, { ...known, home: [{ of: ofResults, bytesPerMs }] })
+}
+
 function noteRate(
   { view }: Turn,
   site: SiteName,
@@ -55,7 +63,8 @@ function noteRate(
   const bytesPerMs = rateOf(transfer)
   if (bytesPerMs === undefined) return
   const known = view.get('siteRates', site) ?? noRates
-  const samples = [...known[from].filter((one) => one.of !== of), { of, bytesPerMs }]
+  const others = known[from].filter((one) => one.of !== of && one.of !== ofResults)
+  const samples = [...others, { of, bytesPerMs }]
   const isReporting = isReported
   view.put('siteRates', site, { ...known, [from]: samples.slice(-rateSamplesMax), isReporting })
 }
