@@ -97,7 +97,7 @@ export interface Network {
    * Sends a message in order; it is lost if the connection breaks. `full` refers to the send queue.
    */
   send(to: SiteName, text: string): 'queued' | 'down' | 'full'
-  /** Returns whether the site is linked and its version accepts attachments. */
+  /** Returns whether the site is linked and accepts attachments, and bandwidth is left. */
   acceptsAttachments(site: SiteName): boolean
   /** Sends an attachment in order with the messages, if the site accepts it. It may be lost. */
   attach(to: SiteName, body: Uint8Array): void

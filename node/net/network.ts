@@ -64,6 +64,7 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
   const dial = openDialer(libp2p.services.transports, bounds)
   const protocols = protocolsOf(federation)
   const gossipStreams = openGossipStreams({ libp2p, bounds, counters, log })
+  const traffic = openTraffic(bounds, options.bandwidth ?? (() => undefined))
   const links = openLinks({
     selfId,
     protocol: protocols.message,
@@ -72,7 +73,10 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
     counters,
     dial,
     onText: (from, text) => options.onMessage(from, text),
-    onAttachment: (from, body) => options.onAttachment?.(from, body),
+    onAttachment: (from, body) => {
+      traffic.charge('received', body.length)
+      options.onAttachment?.(from, body)
+    },
     onUp: (peer, connection) => {
       // On-demand links are short-lived, so gossip does not use them.
       if (!peer.onDemand) gossipStreams.open(peer, connection)
@@ -99,7 +103,6 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
     },
   }
   const channels = openChannelListener(bounds)
-  const traffic = openTraffic(bounds, options.bandwidth ?? (() => undefined))
   const striped = stripedPoolOf({ protocols, members, links, bulk, traffic, bounds, counters })
   const parts: Parts = {
     libp2p,
@@ -184,10 +187,13 @@ function networkOf(parts: Parts, gossip: Gossip, onPeer: NetworkOptions['onPeer'
     },
     peersUp: () => links.up(),
     send: (to, text) => linkTo(members, links, to)?.send(text) ?? 'down',
-    acceptsAttachments: (site) => linkTo(members, links, site)?.remote.attachments === 1,
+    acceptsAttachments: (site) =>
+      linkTo(members, links, site)?.remote.attachments === 1 && parts.traffic.canSend(),
     attach(to, body) {
       const link = linkTo(members, links, to)
-      if (link?.remote.attachments === 1) link.attach(body)
+      if (link?.remote.attachments !== 1) return
+      parts.traffic.charge('sent', body.length)
+      link.attach(body)
     },
     publish: (topic, text, options) => gossip.publish(topic, text, options),
     ...clientOf(parts),

@@ -18,6 +18,10 @@ export interface Traffic {
   readonly bandwidth: () => number | undefined
   /** Passes the parts on within the limit, and records the rate of a large transfer. */
   meter(parts: AsyncIterable<Uint8Array>, source: TrafficSource): AsyncIterable<Uint8Array>
+  /** Counts bytes that cannot wait, such as an attachment. Later transfers wait instead. */
+  charge(direction: keyof PeerTransfers, bytes: number): void
+  /** Returns whether bytes can be sent now within the limit. */
+  canSend(): boolean
   transfersOf(peer: string): PeerTransfers
 }
 
@@ -32,12 +36,18 @@ export function openTraffic(bounds: NetBounds, bandwidth: Traffic['bandwidth']):
   const usedUntilMs = { received: -Infinity, sent: -Infinity }
   const measured = new Map<string, PeerTransfers>()
 
-  async function pace(bytes: number, { direction, signal }: TrafficSource): Promise<void> {
+  /** Returns the time to wait before these bytes may pass. */
+  function charge(direction: keyof PeerTransfers, bytes: number): number {
     const nowMs = clock.monotonicMs()
     const startMs = Math.max(usedUntilMs[direction], nowMs - burstMs)
     usedUntilMs[direction] = startMs + (bytes * 1_000) / (bandwidth() ?? Infinity)
+    return startMs - nowMs
+  }
+
+  async function pace(bytes: number, { direction, signal }: TrafficSource): Promise<void> {
+    const waitMs = charge(direction, bytes)
     // After an abort, the transport reports the error.
-    if (startMs > nowMs) await clock.sleep(startMs - nowMs, signal).catch(() => undefined)
+    if (waitMs > 0) await clock.sleep(waitMs, signal).catch(() => undefined)
   }
 
   function record({ peer, direction, transport }: TrafficSource, bytesPerSecond: number): void {
@@ -49,6 +59,8 @@ export function openTraffic(bounds: NetBounds, bandwidth: Traffic['bandwidth']):
 
   return {
     bandwidth,
+    charge,
+    canSend: () => usedUntilMs.sent <= clock.monotonicMs(),
     async *meter(parts, source) {
       const sinceMs = clock.monotonicMs()
       let total = 0

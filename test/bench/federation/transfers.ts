@@ -106,7 +106,11 @@ async function timed(receiver: Site, work: () => Promise<unknown>): Promise<Timi
   const marginBytes = 128 * 1024
   const first = samples.findLast(({ bytes }) => bytes < marginBytes)!
   const last = samples.find(({ bytes }) => bytes > samples.at(-1)!.bytes - marginBytes)!
-  return { total, lead: (first.ms - samples[0]!.ms) / 1_000, transfer: (last.ms - first.ms) / 1_000 }
+  return {
+    total,
+    lead: (first.ms - samples[0]!.ms) / 1_000,
+    transfer: (last.ms - first.ms) / 1_000,
+  }
 }
 
 function receivedBytes(site: Site): number {
@@ -126,7 +130,14 @@ async function scpSeconds(ctx: Context, { ends }: Line, folder: string): Promise
   mkdirSync('/run/sshd', { recursive: true })
   const options = (...all: string[]): string[] => all.flatMap((one) => ['-o', one])
   const sshd = spawn(ends[1].within[0]!, [
-    ...ends[1].within.slice(1), '/usr/sbin/sshd', '-D', '-e', '-f', '/dev/null', '-h', key,
+    ...ends[1].within.slice(1),
+    '/usr/sbin/sshd',
+    '-D',
+    '-e',
+    '-f',
+    '/dev/null',
+    '-h',
+    key,
     ...options(`ListenAddress=${ends[1].address}`, `AuthorizedKeysFile=${key}.pub`, 'PidFile=none'),
     ...options('StrictModes=no', 'PasswordAuthentication=no', 'Subsystem=sftp internal-sftp'),
   ])
@@ -141,9 +152,17 @@ async function scpSeconds(ctx: Context, { ends }: Line, folder: string): Promise
   const times: number[] = []
   for (let round = 0; round < rounds; round++) {
     const args = [
-      ...ends[0].within.slice(1), 'scp', '-q', '-B', '-F', '/dev/null', '-i', key,
+      ...ends[0].within.slice(1),
+      'scp',
+      '-q',
+      '-B',
+      '-F',
+      '/dev/null',
+      '-i',
+      key,
       ...options('StrictHostKeyChecking=no', 'UserKnownHostsFile=/dev/null', 'IdentitiesOnly=yes'),
-      join(folder, 'input'), `${ends[1].address}:${join(folder, 'copy')}`,
+      join(folder, 'input'),
+      `${ends[1].address}:${join(folder, 'copy')}`,
     ]
     const copy = async (): Promise<void> => {
       const { code, err } = await run(ends[0].within[0]!, args)
