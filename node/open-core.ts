@@ -57,6 +57,8 @@ import { openOverview, type Overview } from './views/jobs/overview.ts'
 import { progressOf } from './views/jobs/transfer-progress.ts'
 
 const stagingLanes = 8
+/** Results that are collected concurrently share one sync of their chunk owner. */
+const collectingLanes = 32
 const schedulingLanes = 4
 const cleanupLanes = 2
 const remoteLanes = 16
@@ -177,6 +179,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
     ledger: parts.store,
     bidder,
     staging: lanes(stagingLanes),
+    collecting: lanes(collectingLanes),
     scheduling: lanes(schedulingLanes),
     clearing: lanes(cleanupLanes),
     remote: lanes(remoteLanes),

@@ -45,6 +45,8 @@ export interface PerformParts {
   readonly clearing: Lanes
   /** [DATA-5] Lanes for transfers to and from URLs, which must not delay other jobs. */
   readonly remote: Lanes
+  /** Lanes for collecting results, so that hundreds of them do not delay the next tranche. */
+  readonly collecting: Lanes
   /** Lanes for storing results that arrived with their report. */
   readonly attached: Lanes
   readonly log: LiveLog
@@ -199,7 +201,7 @@ export function perform(parts: PerformParts, effect: Effect): void {
       const collect = (signal: AbortSignal): Promise<void> =>
         collectTask(host, tranche, task, signal)
       const work = workOf(host, tranche)
-      if (!work?.document.data?.out_to) return staging.run(name, collect)
+      if (!work?.document.data?.out_to) return parts.collecting.run(name, collect)
       // Uploads count as another peer, so that they and the home's downloads do not block each other.
       return remote.run(name, collect, `uploads ${work.tranche.home}`)
     }
@@ -208,7 +210,7 @@ export function perform(parts: PerformParts, effect: Effect): void {
       return clearing.run(`remove ${tranche}`, async () => {
         // Staging or collection still in progress would leave its files behind permanently.
         const tasks = get(host.loop.tables, 'hostTranches', tranche)?.tasks ?? []
-        for (const lanes of [staging, remote]) {
+        for (const lanes of [staging, parts.collecting, remote]) {
           await lanes.end(`stage ${tranche}`)
           for (const task of rangesValues(tasks)) await lanes.end(`collect ${tranche}/${task}`)
         }

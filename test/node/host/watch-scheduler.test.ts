@@ -105,6 +105,17 @@ t('a hint is followed at once, and the capacity is read twice after an end', asy
   assert.equal(await site.callsIn(300), [1, 1])
 })
 
+t('a steady stream of hints does not postpone the poll', async (ctx) => {
+  const site = await watching(ctx, '')
+  await site.callsIn(60)
+  let queries = 0
+  for (let hints = 0; hints < 128; hints++) {
+    site.hint()
+    queries += (await site.callsIn(1 / 128))[0]
+  }
+  assert.ok(queries >= 15 && queries <= 25, `${queries} queries in one second`)
+})
+
 t('a scheduler that does not answer is tried every ten seconds', async (ctx) => {
   const { callsIn, cluster } = await watching(ctx, '')
   await callsIn(60)
