@@ -225,8 +225,9 @@ export const sections = {
       'refuse',
     ),
     offer_heartbeat: key(
-      'Interval at which this site republishes an unchanged offer. With more than 60 members, ' +
-        'the interval is half a second per member.',
+      'Interval at which this site republishes an unchanged offer. In a larger federation the ' +
+        'interval is at least 4 seconds per member beyond the tenth, up to 2 minutes, and at ' +
+        'least half a second per member.',
       fields.milliseconds({ min: 2_000, max: 3_600_000 }),
       '30s',
     ),

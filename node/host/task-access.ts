@@ -30,7 +30,7 @@ import { get } from '../loop/tables.ts'
 import type { Driver } from '../scheduler/driver.ts'
 import { spawnPiped, type Piped } from '../scheduler/processes/exec.ts'
 import type { Workspace } from '../staging/workspace.ts'
-import { clock } from '../system/clock.ts'
+import { clock, type Timer } from '../system/clock.ts'
 import { messageOf } from '../system/failure.ts'
 
 export interface TaskAccessParts {
@@ -123,7 +123,9 @@ export function openTaskAccess({ loop, workspace, driver }: TaskAccessParts): Ta
     closed.set(session.key, clock.monotonicMs())
   }
 
-  const sweeper = clock.every(sweepMs, () => {
+  /** Runs only while there are sessions, open or closed. */
+  let sweeper: Timer | undefined
+  const sweep = (): void => {
     const now = clock.monotonicMs()
     for (const session of sessions.values()) {
       const hasFinished = !isRunning(session.tranche, session.task)
@@ -131,7 +133,8 @@ export function openTaskAccess({ loop, workspace, driver }: TaskAccessParts): Ta
       if (now - session.lastRequestMs > idleMs) drop(session)
     }
     for (const [key, at] of closed) if (now - at > 2 * requestAgeMsMax) closed.delete(key)
-  })
+    sweeper = sessions.size + closed.size > 0 ? clock.after(sweepMs, sweep) : undefined
+  }
 
   const start = async (
     session: Session,
@@ -219,6 +222,7 @@ export function openTaskAccess({ loop, workspace, driver }: TaskAccessParts): Ta
       size: `${exec.rows} ${exec.columns}`,
     }
     sessions.set(session.key, session)
+    sweeper ??= clock.after(sweepMs, sweep)
     const why = await start(session, exec).catch(messageOf)
     if (why === undefined) return session
     drop(session)
@@ -276,7 +280,7 @@ export function openTaskAccess({ loop, workspace, driver }: TaskAccessParts): Ta
       }
     },
     stop() {
-      sweeper.stop()
+      sweeper?.stop()
       for (const session of sessions.values()) session.process?.kill()
       sessions.clear()
     },

@@ -35,8 +35,9 @@ export interface AssembleOptions {
   readonly bounds: NetBounds
 }
 
-/** libp2p closes a socket after two minutes of silence, which a slow request must not cause. */
-const muxerKeepAliveMs = 90_000
+/** Links have their own pings. The muxer's only keep the socket of a slow request open. */
+const muxerKeepAliveMs = 300_000
+const socketIdleMs = 2 * muxerKeepAliveMs
 
 const socketOptions = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 30_000 }
 
@@ -47,7 +48,14 @@ export function stackOf(bounds: NetBounds) {
   // Passed to Node's `connect`; libp2p replaces the timeout once the socket is open.
   const dialOpts = { ...socketOptions, timeout: bounds.connectMs }
   return {
-    transports: [tcp({ dialOpts, listenOpts: socketOptions })],
+    transports: [
+      tcp({
+        dialOpts,
+        listenOpts: socketOptions,
+        inboundSocketInactivityTimeout: socketIdleMs,
+        outboundSocketInactivityTimeout: socketIdleMs,
+      }),
+    ],
     // The dialing side prefers the first. TLS certificates have a start of validity, so TLS fails
     // if two clocks differ by more than an hour. Noise does not depend on clocks.
     connectionEncrypters: [noise(), tls()],

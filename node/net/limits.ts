@@ -19,10 +19,7 @@ export const netBounds = {
   /** With many links, each is checked less often: at most 200 links per second. */
   heartbeatMsPerLink: 5,
   heartbeatsMissedMax: 4,
-  /**
-   * With many links, pings start later on a link whose last message was received, not sent. The
-   * maximum exceeds the default interval between a site's offers, which then replace the pings.
-   */
+  /** [LINK-5] With many links, pings start later on a link that has no unanswered message. */
   quietMsPerLink: 1_000,
   quietMsMax: 30_000,
   /** A larger clock offset is logged. */

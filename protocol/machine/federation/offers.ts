@@ -43,6 +43,8 @@ const offerGapMsPerMember = 20
 const loadGapMsPerMember = 100
 const loadGapMsMax = 5_000
 const heartbeatMsPerMember = 500
+/** The interval grows faster at first: each offer wakes every daemon of a full mesh. */
+const heartbeatRamp = { fromMembers: 10, msPerMember: 4_000, msMax: 120_000 } as const
 const heartbeatMsMax = 3_600_000
 /** Number of heartbeat intervals for which an offer stays valid. */
 const heartbeatsValid = 4
@@ -146,7 +148,9 @@ function noteOf({ self }: Turn, offer: ClusterOffer): string {
 function paceOf({ view, self }: Turn): Pace {
   const members = rosterOf(view).length
   const { heartbeatMs: configured, validSeconds } = self.offers
-  const shared = Math.min(members * heartbeatMsPerMember, heartbeatMsMax)
+  const { fromMembers, msPerMember, msMax } = heartbeatRamp
+  const ramp = Math.min((members - fromMembers) * msPerMember, msMax)
+  const shared = Math.min(Math.max(ramp, members * heartbeatMsPerMember), heartbeatMsMax)
   const heartbeatMs = Math.max(configured, shared)
   const gapMs = Math.max(offerGapMs, members * offerGapMsPerMember)
   return {
