@@ -200,7 +200,8 @@ export const sections = {
       '',
     ),
     shortlist: key(
-      'Number of sites invited to bid in one auction.',
+      'Number of sites invited to bid in one auction. For an array with more tasks than these ' +
+        'sites have free slots, further sites with free slots are invited, up to 64 per round.',
       fields.integer({ min: 1, max: limits.shortlistSites }),
       8,
     ),
