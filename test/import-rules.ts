@@ -86,7 +86,15 @@ const modules: readonly (readonly [module: string, mayImport: readonly string[]]
   ['axe-core', ['test/node/console/']],
   ['uvu', ['test/harness.ts']],
   ['fast-check', ['test/property.ts']],
-  ['esbuild', ['cli/build/bundle.ts', 'node/console/page-build.ts', 'test/sim/mutants/bundle.ts']],
+  [
+    'esbuild',
+    [
+      'cli/build/bundle.ts',
+      'node/console/page-build.ts',
+      'test/sim/mutants/bundle.ts',
+      'test/released/install.ts',
+    ],
+  ],
   ['node:test', []],
   ['node:assert', []],
 ]

@@ -2,8 +2,8 @@
 // A row is added with each release of a new stored format (test/README.md).
 
 import { spawnSync } from 'node:child_process'
-import { mkdirSync, readFileSync, symlinkSync } from 'node:fs'
-import { join } from 'node:path'
+import { mkdirSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import type { Context } from '../harness.ts'
 
 export interface Released {
@@ -30,7 +30,7 @@ function missing(commit: string): string | undefined {
   return known.status === 0 ? undefined : (known.error?.message ?? String(known.stderr).trim())
 }
 
-/** Its sources in a folder of the test's own, set up; gives what starts it, like `cli/gridnode`. */
+/** Returns the version's `cli/gridnode`. All tests share one installation, and must not modify it. */
 export function programOf(ctx: Context, { name, commit }: Released): string {
   const why = missing(commit)
   if (why !== undefined) {
@@ -39,30 +39,11 @@ export function programOf(ctx: Context, { name, commit }: Released): string {
         `without all of it gets it by 'git fetch --unshallow' (${why})`,
     )
   }
-  const root = join(ctx.tmp(), 'checkout')
-  const archive = `${root}.tar`
-  mkdirSync(root)
-  demand('git', ['-C', checkout, 'archive', '--output', archive, commit])
-  demand('tar', ['-xf', archive, '-C', root])
-  const installed = packagesIn(checkout)
-  const needed = [...packagesIn(root)].filter(([path, { dev }]) => path !== '' && dev !== true)
-  // Here some of them may be for development only.
-  if (needed.every(([path, { integrity }]) => installed.get(path)?.integrity === integrity)) {
-    symlinkSync(join(checkout, 'node_modules'), join(root, 'node_modules'))
-  } else demand('sh', [join(root, 'cli', 'setup')])
+  const root = join(checkout, '.cache', 'released', commit)
+  mkdirSync(dirname(root), { recursive: true })
+  const install = [process.execPath, join(import.meta.dirname, 'install.ts'), commit, root]
+  demand('flock', ['--timeout', '1200', `${root}.lock`, ...install])
   return join(root, 'cli', 'gridnode')
-}
-
-interface Locked {
-  readonly dev?: boolean
-  readonly integrity?: string
-}
-
-function packagesIn(folder: string): ReadonlyMap<string, Locked> {
-  const lock = JSON.parse(readFileSync(join(folder, 'package-lock.json'), 'utf8')) as {
-    packages: Readonly<Record<string, Locked>>
-  }
-  return new Map(Object.entries(lock.packages))
 }
 
 function demand(command: string, words: readonly string[]): void {
