@@ -6,12 +6,13 @@
 //   --all                         the whole check
 //   --root FOLDER                 look for test/ there
 
-import { chmodSync, mkdtempSync, realpathSync, rmSync } from 'node:fs'
+import { chmodSync, existsSync, mkdtempSync, realpathSync, rmSync } from 'node:fs'
 import { availableParallelism, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import type { FileResult } from './harness.ts'
 import { buildProgram } from './runner/build-program.ts'
+import { fillCompileCache } from './runner/compile-cache.ts'
 import { watchIdleCores } from './runner/idle-cores.ts'
 import { planOf, type Batch } from './runner/plan.ts'
 import { describeRunning, endAll, runBatch, type Report } from './runner/process.ts'
@@ -24,7 +25,7 @@ import { summaryOf } from './runner/summary.ts'
 const lanesEachCore = 2
 const lanesMax = 16
 const idleLanesEachCore = 2
-const idleWanted = 0.6
+const idleWanted = 0.25
 /** Below the ports that the kernel gives to outgoing connections. */
 const [firstPort, portsEachLane, blocks] = [10_000, 200, 100] as const
 
@@ -66,11 +67,15 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
 const plan = planOf(root, words, isQuick)
 const queue = [...plan.batches]
 const showAll = queue.length === 1
+const compileCache =
+  process.env['NODE_COMPILE_CACHE'] ?? join(import.meta.dirname, '../node_modules/.cache/gridnode')
+if (words.length === 0 && !existsSync(compileCache)) {
+  const paths = queue.flatMap((batch) => batch.paths.map((path) => join(root, path)))
+  fillCompileCache(paths, compileCache)
+}
 const shared: Readonly<Record<string, string>> = {
-  // Saves a quarter of a second of processor time for each process.
-  NODE_COMPILE_CACHE:
-    process.env['NODE_COMPILE_CACHE'] ??
-    join(import.meta.dirname, '../node_modules/.cache/gridnode'),
+  // Saves a quarter of a second of CPU time for each process.
+  NODE_COMPILE_CACHE: compileCache,
   ...(process.stdout.isTTY ? { FORCE_COLOR: '1' } : {}),
   ...(isQuick ? { GRIDNODE_TEST_QUICK: '1' } : {}),
   ...(await buildProgram(root, join(root, '.cache', `program-${process.pid}`))),
@@ -122,7 +127,7 @@ function refuseSkipped(result: FileResult): void {
   result.skipped = []
 }
 
-function tell({ name }: Batch, { result, output, seconds, processorSeconds }: Report): void {
+function tell({ name }: Batch, { result, output, seconds, cpuSeconds }: Report): void {
   const { passed, failures, skipped } = result
   if (showAll && failures.length === 0) process.stdout.write(`${output}\n`)
   const counts = [
@@ -130,7 +135,7 @@ function tell({ name }: Batch, { result, output, seconds, processorSeconds }: Re
     ...(failures.length > 0 ? [`${failures.length} failed`] : []),
     ...(skipped.length > 0 ? [`${skipped.length} skipped`] : []),
   ].join(', ')
-  const times = `${seconds.toFixed(1)} s, processor ${processorSeconds.toFixed(1)} s`
+  const times = `${seconds.toFixed(1)} s, CPU ${cpuSeconds.toFixed(1)} s`
   process.stdout.write(`${failures.length > 0 ? 'FAIL' : 'ok  '} ${name}  ${counts}  ${times}\n`)
   for (const failure of failures) process.stdout.write(`       ${failure}\n`)
 }

@@ -39,7 +39,15 @@ export async function passesWithoutRoot(ctx: Context, path: string): Promise<num
       relative(root, path),
     ],
     {
-      env: { ...rest, HOME: '/tmp', TMPDIR: '/tmp', USER: 'nobody', LOGNAME: 'nobody' },
+      env: {
+        ...rest,
+        HOME: '/tmp',
+        TMPDIR: '/tmp',
+        USER: 'nobody',
+        LOGNAME: 'nobody',
+        // The account cannot write to the cache of the run.
+        NODE_COMPILE_CACHE: '/tmp/compile-cache',
+      },
       stdio: ['ignore', 'pipe', 'pipe'],
     },
   )

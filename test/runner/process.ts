@@ -29,7 +29,7 @@ export interface Report {
   readonly output: string
   readonly seconds: number
   /** Of the process and of all that it waited for. */
-  readonly processorSeconds: number
+  readonly cpuSeconds: number
 }
 
 export interface Place {
@@ -62,7 +62,7 @@ export async function runBatch(batch: Batch, { root, folder, env }: Place): Prom
     child.kill('SIGTERM')
   }, batch.limitSeconds * 1_000)
   const hard = setTimeout(() => endGroup(child.pid), (batch.limitSeconds + graceSeconds) * 1_000)
-  const { how, processorSeconds } = await ending(child)
+  const { how, cpuSeconds } = await ending(child)
   clearTimeout(soft)
   clearTimeout(hard)
   const leftovers = await leftoversOf(child.pid)
@@ -94,7 +94,7 @@ export async function runBatch(batch: Batch, { root, folder, env }: Place): Prom
     result,
     output: text.replace(/^#test-result .*\n?/m, '').trimEnd(),
     seconds: (performance.now() - begin) / 1_000,
-    processorSeconds,
+    cpuSeconds,
   }
 }
 
@@ -135,12 +135,12 @@ function collect(child: ChildProcess): { text(): string; isClosed(): boolean } {
 
 interface Ending {
   readonly how: string
-  readonly processorSeconds: number
+  readonly cpuSeconds: number
 }
 
 function ending(child: ChildProcess): Promise<Ending> {
   return new Promise((resolve) => {
-    const end = (how: string): void => resolve({ how, processorSeconds: newlyReaped() })
+    const end = (how: string): void => resolve({ how, cpuSeconds: newlyReaped() })
     child.once('error', (error) => end(`could not be started: ${error.message}`))
     child.once('exit', (code, signal) => {
       end(signal === null ? `exit code ${code}` : `ended by ${signal}`)
@@ -151,7 +151,7 @@ function ending(child: ChildProcess): Promise<Ending> {
 let reapedTicks = 0
 
 /**
- * Processor seconds of the children that have ended since the last call. The kernel adds a child's
+ * CPU seconds of the children that have ended since the last call. The kernel adds a child's
  * time to its parent's when the child is waited for, which happens just before its exit event.
  */
 function newlyReaped(): number {
