@@ -15,8 +15,15 @@ export interface Word {
 const runMsMax = 60_000
 const lookMs = 500
 
-/** @param simulator its file, with the bug */
-export function hunt(simulator: string, runs: readonly Find[]): Promise<Word | undefined> {
+/**
+ * @param simulator its file, with the bug
+ * @param goal whether to stop at the first run that fails, or to try all for the shortest
+ */
+export function hunt(
+  simulator: string,
+  runs: readonly Find[],
+  goal: 'first' | 'shortest' = 'shortest',
+): Promise<Word | undefined> {
   const { promise, resolve, reject } = Promise.withResolvers<Word | undefined>()
   const thread = new Worker(simulator, { workerData: runs })
   let [at, begun] = [0, processorMs()]
@@ -27,7 +34,9 @@ export function hunt(simulator: string, runs: readonly Find[]): Promise<Word | u
     void thread.terminate()
   }, lookMs)
   thread.on('message', (word: Word) => {
+    if (goal === 'first' && best) return
     if (word.law !== undefined) best = word
+    if (goal === 'first' && best) void thread.terminate()
     at++
     begun = processorMs()
   })

@@ -48,9 +48,18 @@ for (const mutant of sampled(mutants, 4)) {
     const simulator = await bundler.bundle(mutant)
     const known = finds.get(mutant.name)!
     // A change of the core gives each seed another run: then one of its neighbours finds the bug.
-    const others = Array.from({ length: neighbours }, (_, at) => ({ ...known, seed: at + 1 }))
+    let others = Array.from({ length: neighbours }, (_, at) => ({ ...known, seed: at + 1 }))
     if (await hunt(simulator, [known])) return
-    for (const run of others) if ((await hunt(simulator, [run])) && isSound(run)) return
+    // They share a worker, because a new one spends most of its time on compilation.
+    while (others.length > 0) {
+      const found = (await hunt(simulator, others, 'first'))?.find
+      if (!found) break
+      if (isSound(found)) {
+        process.stdout.write(`\nupdate finds.json: "${mutant.name}": ${JSON.stringify(found)}\n`)
+        return
+      }
+      others = others.filter(({ seed }) => seed > found.seed)
+    }
     assert.fail(
       `nothing noticed that ${mutant.says}; look for a run: ` +
         `node test/sim/mutants/main.ts ${mutant.name} --seeds 200`,
