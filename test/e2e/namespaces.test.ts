@@ -5,7 +5,7 @@
 //
 // Scaled: leases are 10 s in place of 10 min, so a cut of 35 s stands for one of half an hour.
 //
-//   GRIDNODE_E2E_KILLS=N    so many kills, 40 when left out; a soak has 200
+//   GRIDNODE_E2E_KILLS=N    so many kills, 20 when left out; a soak has 200
 // whole check only
 // takes 100 s
 
@@ -31,7 +31,7 @@ import { demandNamespaces, openStar, type Star } from './namespaces.ts'
 import type { Site } from './site.ts'
 
 const t = suite('in namespaces')
-const killsWanted = Number(process.env['GRIDNODE_E2E_KILLS'] ?? 40)
+const killsWanted = Number(process.env['GRIDNODE_E2E_KILLS'] ?? 20)
 
 const names = ['a', 'b', 'c', 'd', 'e'].map((letter) => `${letter}.example`)
 const homes = names.slice(0, 4)

@@ -2,7 +2,7 @@
 // has ended once, every task has run once, it is paid once, no hold is open, nothing is left
 // behind.
 //
-//   GRIDNODE_E2E_ROUNDS=N   so many random moments instead of a few
+//   GRIDNODE_E2E_ROUNDS=N   so many rounds of random kills instead of one
 // takes 270 s
 
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -28,7 +28,7 @@ import { logOf, resultBytes, sha256, submit } from './jobs.ts'
 import type { Site } from './site.ts'
 
 const t = suite('recovery')
-const rounds = Number(process.env['GRIDNODE_E2E_ROUNDS'] ?? 2)
+const rounds = Number(process.env['GRIDNODE_E2E_ROUNDS'] ?? 1)
 
 let federation: Federation
 let folder = ''

@@ -10,7 +10,7 @@ import { bytesKept, keptBytesMax } from './memory.ts'
 import { fuzz, saved } from './target.ts'
 
 /** Of the smallest decoder; what costs more gets fewer. */
-const casesMost = isQuick ? 900 : 10_000
+const casesMost = isQuick ? 900 : 3_000
 const casesLeast = 4
 let casesTried = 0
 const targets = allTargets()

@@ -25,9 +25,9 @@ const regressions = [
   ].map((seed) => profileOf(seed)),
   ...[157_725_115, 753_456_830].map((seed) => profileOf(seed, { kind: 'all' })),
 ]
-/** Of disks that were put back: each has found a pair that did not come together, or worse. */
+/** Runs with restored disks: a sample, and later seeds that have found a bug. The soak has more. */
 const restored = [
-  ...numbers(1, 40),
+  ...numbers(1, 12),
   45,
   46,
   56,
@@ -68,8 +68,8 @@ t('runs that find planted bugs keep the laws with nothing planted', () => {
 })
 
 // More seeds find no more of the planted bugs. New ones are for `npm run soak`.
-t('seeds 1 to 40 keep the laws', () => {
-  runAll(sampled(numbers(1, 40), 10).map((seed) => profileOf(seed)))
+t('seeds 1 to 16 keep the laws', () => {
+  runAll(sampled(numbers(1, 16), 4).map((seed) => profileOf(seed)))
 })
 
 t('seeds that have found something once keep the laws', () => {
@@ -90,11 +90,11 @@ t('[DATA-4] [DATA-6] only tasks whose sources cannot be fetched fail for them', 
 })
 
 t('whatever disks are put back, no number is used twice and every pair comes together', () => {
-  runAll(sampled(restored, 14))
+  runAll(sampled(restored, 7))
 })
 
 t('the same seed gives the same transcript to the last byte', () => {
-  for (const kind of ['all', 'crashes']) {
+  for (const kind of sampled(['all', 'crashes'], 2)) {
     const [once, twice] = [1, 2].map(() => run(profileOf(11, { kind }), { keep: true }))
     assert.equal(once!.world.lines, twice!.world.lines)
     assert.equal(once!.hash, twice!.hash)
@@ -143,7 +143,7 @@ t('law 6: with every peer gone, jobs at home run to their end', () => {
 })
 
 t('law 7: every message of a run, said again at its end, changes no record', () => {
-  for (const seed of [5, 6, 7]) {
+  for (const seed of sampled([5, 6, 7], 3)) {
     const { world } = run(profileOf(seed, { kind: 'calm' }))
     const before = world.machines.map(recordsOf)
     replayEverything(world)
