@@ -68,6 +68,8 @@ function trackedFiles(): string[] {
 function program(name: string, args: readonly string[]): void {
   const ran = spawnSync(join(root, 'node_modules/.bin', name), args, {
     cwd: root,
+    // The type checker is written in Go, and keeps most of what it allocates.
+    env: { ...process.env, GOGC: '400', GOMEMLIMIT: '3GiB' },
     encoding: 'utf8',
     timeout: 1_200_000,
     maxBuffer: 1 << 24,

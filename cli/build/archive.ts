@@ -26,7 +26,11 @@ interface PackageManifest {
 const platform = `${process.platform}-${process.arch}`
 
 /** Builds the archive and returns its path. */
-export async function writeArchive(root: string, directory: string): Promise<string> {
+export async function writeArchive(
+  root: string,
+  directory: string,
+  gzipLevel = 6,
+): Promise<string> {
   const { version, files } = readManifest(root)
   const name = `gridnode-${version}-${platform}`
   mkdirSync(directory, { recursive: true })
@@ -44,7 +48,7 @@ export async function writeArchive(root: string, directory: string): Promise<str
       'tar',
       [
         '--create',
-        '--gzip',
+        `--use-compress-program=gzip -${gzipLevel}`,
         '--file',
         archive,
         '--directory',

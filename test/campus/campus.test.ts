@@ -1,5 +1,6 @@
 // The campus itself: its sites are separate, their schedulers and modules work for ordinary users,
 // and jobs travel between them.
+// whole check only
 // takes 30 s
 
 import { assert, suite } from '../harness.ts'

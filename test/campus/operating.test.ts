@@ -41,7 +41,7 @@ t.before(async (ctx) => {
   if (slurmMissing().length > 0) ctx.skip(`needs ${slurmMissing().join(', ')}; see .ci/run`)
   const network = openStar(ctx, ['a', 'b'])
   const release = dirname(dirname(programOf(ctx, allReleased.at(-1)!)))
-  const archive = await writeArchive(checkout, ctx.tmp())
+  const archive = await writeArchive(checkout, ctx.tmp(), 1)
   const mounts = {
     [checkoutMount]: checkout,
     '/admin/release': release,

@@ -6,9 +6,8 @@ import { spawn, type ChildProcess } from 'node:child_process'
 import { mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { JobDetail, JobSummary, OfferRow } from '../../node/http/api/jobs.ts'
+import { program } from '../e2e/site.ts'
 import { assert, eventually, exitOf, suite, type Context } from '../harness.ts'
-
-const main = join(import.meta.dirname, '../../cli/main.ts')
 
 interface Ended {
   readonly code: number | null
@@ -41,7 +40,7 @@ function person(ctx: Context): Person {
     GRIDNODE_USER: 'alice',
   }
   const begin: Person['begin'] = (...args) => {
-    const child = spawn(process.execPath, [main, ...args], { env, cwd, stdio: 'pipe' })
+    const child = spawn(program, args, { env, cwd, stdio: 'pipe' })
     ctx.after(() => child.kill('SIGKILL'))
     let [out, err] = ['', '']
     child.stdout.on('data', (data: Buffer) => (out += data.toString()))

@@ -3,8 +3,8 @@
 // whole check only
 // takes 160 s
 
-import { join } from 'node:path'
 import type { PeerRow } from '../../node/http/api/jobs.ts'
+import { bundled } from '../bundled.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { gridnodeAs } from './command.ts'
 import { booksHold, ended, openFederation, whyOf, type Federation } from './federation.ts'
@@ -12,7 +12,6 @@ import { logOf, submit } from './jobs.ts'
 import type { Site } from './site.ts'
 
 const t = suite('few links')
-const program = join(import.meta.dirname, 'programs', 'few-links.ts')
 const letters = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h']
 let federation: Federation
 
@@ -21,7 +20,7 @@ const site = (letter: string): Site => federation.site(`${letter}.example`)
 t.before(async (ctx) => {
   federation = await openFederation(ctx, {
     sites: letters.map((letter) => ({ name: `${letter}.example`, cores: 1 })),
-    within: [process.execPath, program],
+    within: [process.execPath, await bundled(ctx, 'test/e2e/programs/few-links.ts')],
     set: { 'market.offer_validity': '"1h"' },
   })
 })

@@ -13,7 +13,7 @@ const t = suite('archive')
 const root = join(import.meta.dirname, '../../..')
 
 t('has all that the program needs, Node too', async (ctx) => {
-  const archive = await writeArchive(root, ctx.tmp())
+  const archive = await writeArchive(root, ctx.tmp(), 1)
   const folder = join(ctx.tmp(), 'a folder')
   const temporary = join(ctx.tmp(), 'tmp')
   for (const path of [folder, temporary]) mkdirSync(path)

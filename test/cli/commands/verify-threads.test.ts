@@ -65,7 +65,7 @@ t('tampered logs give one report, on no thread and on two', async (ctx) => {
   assert.equal(await onThreads(2, host, home), found)
 })
 
-t('without libsodium the command gives the same report', (ctx) => {
+t.slow('without libsodium the command gives the same report', (ctx) => {
   const { host } = writeLogs(ctx.tmp(), 2_400)
   const main = join(import.meta.dirname, '../../../cli/main.ts')
   const verify = (...flags: string[]): readonly unknown[] => {

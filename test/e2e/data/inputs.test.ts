@@ -94,13 +94,13 @@ function assertAtMost(what: string, bytes: number, mebibytesMax: number): void {
 }
 
 t('writes each source once, bypasses the home, and sends nothing for the same job', async () => {
-  const common = plant(server.root, 'big/ref', 64 * MiB)
+  const common = plant(server.root, 'big/ref', 16 * MiB)
   const parts = [0, 1, 2, 3].map((task) => plant(server.root, `big/part-${task}`, 16 * MiB))
   const options = '--sites b.example -a 0-3 --in @/big/ref --in @/big/part-{task}'
   const [homeBefore, hostBefore] = [bytesWritten(home), bytesWritten(sandboxed)]
   const job = await submit(options, 'sum *')
   const { unreturned } = await succeeded(job)
-  assertAtMost('the host', bytesWritten(sandboxed) - hostBefore, 140)
+  assertAtMost('the host', bytesWritten(sandboxed) - hostBefore, 90)
   assertAtMost('the home', bytesWritten(home) - homeBefore, 1)
   for (const [task, part] of parts.entries()) {
     assert.equal(await logOf(home, job, { task }), `${part}  part-${task}\n${common}  ref\n`)
@@ -108,17 +108,17 @@ t('writes each source once, bypasses the home, and sends nothing for the same jo
   assert.equal(unreturned, undefined, 'a link to a source is not an unreturned file')
   await cleanedUp(sandboxed)
   await succeeded(await submit(options, 'test -s ref'))
-  assert.equal(bytesServed('big'), 128 * MiB)
+  assert.equal(bytesServed('big'), 80 * MiB)
 })
 
 t('shares a read-only local input, and copies the others', async () => {
-  const common = plant(folder, 'shared/ref', 128 * MiB)
+  const common = plant(folder, 'shared/ref', 32 * MiB)
   plant(folder, 'own', 2 * MiB)
   const options = '--sites b.example -a 0-3 --in shared,readonly --in own --out **'
   const before = bytesWritten(sandboxed)
   const job = await submit(options, 'sum shared/ref && echo changed >own')
   const { unreturned } = await succeeded(job)
-  assertAtMost('the host', bytesWritten(sandboxed) - before, 145)
+  assertAtMost('the host', bytesWritten(sandboxed) - before, 49)
   assert.equal(await logOf(home, job, { task: 3 }), `${common}  shared/ref\n`)
   const names = (await resultsOf(home, job)).map(({ path }) => path.split('/').at(-1))
   assert.equal([new Set(names), unreturned], [new Set(['own', 'stdout', 'stderr']), undefined])
