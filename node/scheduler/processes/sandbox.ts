@@ -301,6 +301,10 @@ function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>):
   // The sandbox's root is an empty file system, so a top-level directory is hidden without a mount.
   const blank = hidden.filter((path) => topDirectories.includes(path))
   const omitted = [...blank, '/dev', '/proc', '/sys', '/tmp', ...(image ? ['/boot'] : [])]
+  // bubblewrap rereads the mount table for every bind, and /sys adds the most entries to it. It is
+  // therefore mounted last, unless another mount is inside it.
+  const sys = readable(image || blank.includes('/sys') ? [] : ['/sys'])
+  const isSysNeeded = [...all, ...shown, ...readOnly].some((path) => leadsInto(path, ['/sys']))
   const roots = ['/', ...empty, ...rebuilt, ...covered]
   const isNested = (path: string): boolean => mountPoints.some((one) => isBelow(path, one))
   const inputs = (paths: readonly string[]): string[] =>
@@ -320,8 +324,7 @@ function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>):
       ...omitted.map((path) => path.slice(1)),
       ...foreignFiles.map(({ name }) => name),
     ]),
-    // bubblewrap rereads the mount table for every bind, and /sys adds the most entries to it.
-    ...readable(image || blank.includes('/sys') ? [] : ['/sys']),
+    ...(isSysNeeded ? sys : []),
     // These must precede the hidden paths, which they would otherwise expose.
     ...rebuilt.flatMap((path) => ['--tmpfs', path, ...entriesOf(path)]),
     ...blank.flatMap((path) => ['--dir', path]),
@@ -345,6 +348,7 @@ function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>):
     ...(image && directory !== undefined
       ? imageMounts({ ...task, image, directory }, { root: sandboxImageRoot, isSandboxed: true })
       : []),
+    ...(isSysNeeded ? [] : sys),
     ...(directory === undefined || task.account ? [] : ['--chdir', seenAt ?? directory]),
     '--setenv',
     'HOME',

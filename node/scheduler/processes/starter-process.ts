@@ -42,6 +42,12 @@ const pools = new Map<string, Map<number, Work>>()
 
 let supervisors: Request<'prepare'> | undefined
 const ready = new Set<Supervisor>()
+/**
+ * Supervisors whose pool has no offers at the moment. The next tranche of an array often follows
+ * soon, and starting a supervisor costs more than several short tasks.
+ */
+const lingering = new Map<Supervisor, { readonly pool: string; readonly timer: Timer }>()
+const lingerMs = 2_000
 let filling: Timer | undefined
 /**
  * Idle supervisors are started only after this long without a request, so that they cause no delay.
@@ -79,10 +85,22 @@ function handleRequest(request: StarterRequest): void {
 
 function start(work: Work): void {
   const [first] = ready
-  const supervisor = first ?? openSupervisor()
+  const [same] = [...lingering].find(([, { pool }]) => pool === work.pool) ?? []
+  const supervisor = same ?? first ?? openSupervisor()
   if (supervisor) supervisor.begin(work)
   else report({ id: work.id, kind: 'failed' })
   fillSoon()
+}
+
+/** A task may have modified its supervisor, for example its priority, so no other pool gets it. */
+function linger(supervisor: Supervisor, pool: string): void {
+  if (!process.connected || lingering.size >= (supervisors?.ready ?? 0)) return supervisor.end()
+  lingering.set(supervisor, { pool, timer: clock.after(lingerMs, () => supervisor.end()) })
+}
+
+function stopLingering(supervisor: Supervisor): void {
+  lingering.get(supervisor)?.timer.stop()
+  lingering.delete(supervisor)
 }
 
 function fillSoon(delayMs = quietMs): void {
@@ -119,13 +137,18 @@ function openSupervisor(): Supervisor | undefined {
   const supervisor: Supervisor = {
     begin(work) {
       ready.delete(supervisor)
+      stopLingering(supervisor)
       mark = sweeper.mark()
       assign(work)
     },
-    end: () => child.stdin?.end(),
+    end() {
+      stopLingering(supervisor)
+      child.stdin?.end()
+    },
   }
   child.on('exit', (code, signal) => {
     if (ready.delete(supervisor)) fillSoon(respawnDelayMs)
+    stopLingering(supervisor)
     if (current) {
       const {
         work: {
@@ -149,9 +172,7 @@ function openSupervisor(): Supervisor | undefined {
     // Start the next task first. Otherwise the daemon would briefly see the slot as free.
     assign(next)
     report({ id, kind: 'ended', code: 0, signal: null }, delayFor(pool))
-    // A task may have modified the supervisor, for example its priority, so the next job gets a new
-    // supervisor.
-    if (!next) supervisor.end()
+    if (!next) linger(supervisor, pool)
   })
   return supervisor
 }
@@ -246,7 +267,7 @@ process.on('message', (requests: readonly StarterRequest[]) => {
 })
 process.on('disconnect', () => {
   pools.clear()
-  for (const supervisor of ready) supervisor.end()
+  for (const supervisor of [...ready, ...lingering.keys()]) supervisor.end()
   ready.clear()
   exitIfIdle()
 })

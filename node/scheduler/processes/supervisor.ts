@@ -127,6 +127,8 @@ export function firstTask(settings: Settings, task: SupervisedTask): string {
       groups: groups?.directory ?? '',
       events: groups?.events ?? '',
       program: name,
+      // The supervisor may have been idle since its previous task.
+      up: '',
     }) +
     (wrapper === '' ? avoidBuiltin(name, settings.path) : "trap '' TERM\n") +
     `command_of_task() { ${argv.join(' ')}; }\n${nextTask(task)}`
