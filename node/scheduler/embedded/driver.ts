@@ -29,7 +29,7 @@ import { ownEnvironment } from '../processes/inherited-environment.ts'
 import { bootId } from '../processes/process-table.ts'
 import { openStarter } from '../processes/starter.ts'
 import { supervisorArgv, supervisorProgram } from '../processes/supervisor.ts'
-import { claimCancelled, readStart } from '../processes/task-records.ts'
+import { claimCancelled, readStart, removeRecords } from '../processes/task-records.ts'
 import { trancheStore, type TrancheStore } from '../tranche-store.ts'
 import { submitRefusal } from './admission.ts'
 import { queueName, type EmbeddedConfig } from './config.ts'
@@ -392,9 +392,7 @@ export class EmbeddedDriver implements Driver {
     if (this.#session !== session || !forgotten || unfinished > 0 || startRequests > 0) return false
     session.taskQueue.tranches.delete(tag)
     session.store.remove(tag)
-    for (const { base } of tranche.tasks.values()) {
-      for (const name of ['start', 'end', 'halt']) rmSync(`${base}.${name}`, { force: true })
-    }
+    for (const { base } of tranche.tasks.values()) removeRecords(base)
     return true
   }
 

@@ -23,7 +23,7 @@ import type { Starter } from '../processes/starter.ts'
 import { firstTask, nextTask, type SupervisedTask } from '../processes/supervisor.ts'
 import { renamedForSandbox, type RenamedVariables } from '../processes/task-variables.ts'
 import { taskEnvironment } from '../tranche-store.ts'
-import { setRunning, type Task, type TaskQueue, type Tranche } from './queue.ts'
+import { setRunning, type Task, type TaskQueue } from './queue.ts'
 
 export interface Launcher {
   readonly taskQueue: TaskQueue
@@ -35,8 +35,8 @@ export interface Launcher {
   readonly groups: MemoryGroups | undefined
   /** The most recent command wrapper, and the number of times that it has changed. */
   readonly wrappers: { last: string; count: number }
-  /** The wrapper of a tranche's tasks in one parent directory, until the current event is handled. */
-  recent?: { tranche: Tranche; parent: string; wrapper: string } | undefined
+  /** The most recently built wrapper, which applies to a tranche's tasks in one parent directory. */
+  recent?: { tag: string; parent: string; wrapper: string; builtMs: number }
   /** Tasks that are currently offered to supervisors. */
   readonly ahead: Set<Task>
   /** Called when a supervisor has claimed an offered task. */
@@ -50,6 +50,7 @@ export interface Launcher {
 
 /** Approximately the number of short tasks that finish while the daemon is busy with other work. */
 const aheadMax = 64
+const wrapperAgeMsMax = 1_000
 
 /** Starts a task that the queue has already marked as running. */
 export function launch(launcher: Launcher, task: Task): void {
@@ -197,19 +198,20 @@ function prepareTask({ sandbox, groups }: Launcher, task: Task): void {
 
 /**
  * Returns the command prefix that sets up the sandbox and the task's account. Building it inspects
- * the file system, so tasks that are dispatched together share the result.
+ * the file system, so the tasks of a tranche briefly share the result.
  */
 function wrapperOf(launcher: Launcher, { tranche, directory }: Task): string {
   const { sandbox, recent } = launcher
   if (!sandbox) return ''
   const parent = dirname(directory)
-  if (recent?.tranche === tranche && recent.parent === parent) return recent.wrapper
-  const { seenAt, account, readOnly, image } = tranche.submission
+  const nowMs = clock.monotonicMs()
+  const isSame = recent?.tag === tranche.submission.tag && recent.parent === parent
+  if (isSame && nowMs - recent.builtMs < wrapperAgeMsMax) return recent.wrapper
+  const { tag, seenAt, account, readOnly, image } = tranche.submission
   const task = { directory, seenAt, account, readOnly, image }
   const argv = [...sandboxArguments(sandbox, task), ...streamArguments(task)]
   const wrapper = shellText(argv, directory)
-  launcher.recent = { tranche, parent, wrapper }
-  queueMicrotask(() => (launcher.recent = undefined))
+  launcher.recent = { tag, parent, wrapper, builtMs: nowMs }
   return wrapper
 }
 

@@ -1,7 +1,7 @@
 // Reads the local process table from /proc (proc(5)). A process is identified by its ID and its
 // start time in clock ticks since boot, so that a reused ID is never mistaken for it.
 
-import { readdirSync, readFileSync, statSync } from 'node:fs'
+import { closeSync, openSync, readdirSync, readFileSync, readSync, statSync } from 'node:fs'
 
 export interface ProcessInfo {
   readonly pid: number
@@ -14,18 +14,25 @@ export interface ProcessInfo {
 
 /** Linux page size on the supported platforms (x86-64, and arm64 as distributions configure it). */
 const pageBytes = 4096
+/** Reused, because `readFileSync` allocates 64 KiB for every file in /proc. */
+const statBuffer = Buffer.alloc(2_048)
 
 /** Returns the process `pid`, or undefined if it does not exist or is a zombie. */
 export function readProcess(pid: number): ProcessInfo | undefined {
   let text: string
   try {
-    text = readFileSync(`/proc/${pid}/stat`, 'latin1')
+    const file = openSync(`/proc/${pid}/stat`, 'r')
+    try {
+      text = statBuffer.toString('latin1', 0, readSync(file, statBuffer))
+    } finally {
+      closeSync(file)
+    }
   } catch {
     return undefined
   }
   // The command name is in parentheses and may contain any character, so count fields from the last
   // closing parenthesis.
-  const fields = text.slice(text.lastIndexOf(')') + 2).split(' ')
+  const fields = text.slice(text.lastIndexOf(')') + 2).split(' ', 22)
   if (fields[0] === 'Z' || fields[0] === 'X') return undefined
   return {
     pid,

@@ -2,7 +2,16 @@
 // supervisor (supervisor.ts) or by a batch job script. The daemon writes them for a supervisor that
 // has died.
 
-import { closeSync, constants, fstatSync, openSync, readSync, writeFileSync } from 'node:fs'
+import {
+  closeSync,
+  constants,
+  existsSync,
+  fstatSync,
+  openSync,
+  readSync,
+  unlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { codeOf } from '../../system/failure.ts'
 import type { EndedHow } from '../driver.ts'
 import { peakOfTask } from './memory-groups.ts'
@@ -138,6 +147,19 @@ function writeEnd(base: string, text: string): void {
   }
 }
 
+/** Removes the records of a task of the embedded executor. */
+export function removeRecords(base: string): void {
+  // Most tasks have no halt record, and an exception costs more than this check.
+  const names = existsSync(`${base}.halt`) ? ['start', 'end', 'halt'] : ['start', 'end']
+  for (const name of names) {
+    try {
+      unlinkSync(`${base}.${name}`)
+    } catch (cause) {
+      if (codeOf(cause) !== 'ENOENT') throw cause
+    }
+  }
+}
+
 /**
  * Converts a line of the shell's `times` (user and system time, `0m1.25s 0m0.03s`) to milliseconds.
  */
@@ -151,6 +173,7 @@ export function parseTimes(line: string): number {
 }
 
 const recordBytesMax = 4_096
+const recordBuffer = Buffer.alloc(recordBytesMax)
 
 /**
  * Reads a record of a batch job. The job can replace it with anything, such as a FIFO without a
@@ -172,7 +195,7 @@ export function readRecord(
   try {
     const stats = fstatSync(handle)
     if (!stats.isFile()) return undefined
-    const bytes = Buffer.alloc(bytesMax)
+    const bytes = bytesMax <= recordBytesMax ? recordBuffer : Buffer.alloc(bytesMax)
     const read = readSync(handle, bytes, 0, bytesMax, 0)
     const epochMs = Math.floor(stats.mtimeMs)
     return { text: bytes.toString('utf8', 0, read), epochMs }

@@ -73,7 +73,7 @@ export function renamedForSandbox(
     return { variables, prefix: [...restore, ...renamed.prefix] }
   }
   return {
-    // Loading a locale takes a third of the time that env(1) runs.
+    // The programs before the command need no locale, and loading one opens dozens of files.
     variables: { ...variables, LC_ALL: 'C' },
     prefix: [...restore, ...expandingArguments(names, ['LC_ALL'])],
   }
