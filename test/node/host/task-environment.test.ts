@@ -5,10 +5,11 @@ import { spawnSync } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { loginEnvironment } from '../../../node/host/login-environment.ts'
-import { scriptFiles } from '../../../node/host/script-setup.ts'
+import { isBareCommand, scriptFiles } from '../../../node/host/script-setup.ts'
 import { taskEnvironmentOf } from '../../../node/host/task-environment.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { encodeVariables } from '../../../protocol/rules/jobs/job-variables.ts'
+import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('environment of a task')
@@ -97,6 +98,23 @@ t('[VAR-7] the allocation overrides a named variable, with a message', (ctx) => 
     '1\n',
     'gridnode: ROCR_VISIBLE_DEVICES keeps the value of the allocation: 1\n',
   ])
+})
+
+t('a command starts without a script only if it needs no setup', () => {
+  const job = { script: '#!/bin/sh\nexec "$@"\n', args: ['true'], environment: [] }
+  const plain = taskEnvironmentOf(job, { login: new Map(), isHome: false, isSandboxed: false })
+  const isBare = (more: Partial<JobDocument>, environment = plain): boolean =>
+    isBareCommand({ ...job, ...more } as JobDocument, environment)
+  assert.equal(
+    [
+      isBare({}),
+      isBare({ script: '#!/bin/sh\ntrue\n' }),
+      isBare({ dialect: 'slurm' }),
+      isBare({}, { ...plain, scratch: ['SCRATCH'] }),
+      isBare({}, { ...plain, special: mapOf({ 'a.b': '1' }) }),
+    ],
+    [true, false, false, false, false],
+  )
 })
 
 t("a login provides no secrets, and a sandbox only the profile's site variables", async (ctx) => {
