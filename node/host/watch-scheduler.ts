@@ -147,6 +147,8 @@ export function watchScheduler(options: WatchOptions): Watch {
   const seen = new Map<string, string>()
   let polling: Promise<void> | undefined
   let isRepollDue = false
+  /** An urgent hint has arrived since the last poll started. */
+  let isUrged = false
   let timer: { stop(): void } | undefined
   let last: CapacityRecord | undefined
   let failing = false
@@ -329,6 +331,7 @@ export function watchScheduler(options: WatchOptions): Watch {
       return
     }
     isRepollDue = false
+    isUrged = false
     hintedMs = undefined
     const startedMs = clock.now()
     polling = pollOnce().finally(() => {
@@ -337,15 +340,17 @@ export function watchScheduler(options: WatchOptions): Watch {
       const owedMs = Math.max(paidUntilMs, startedMs) + (endedMs - startedMs) * dutyCycleDivisor
       paidUntilMs = Math.min(owedMs, endedMs + options.busyMs + creditMs)
       restUntilMs = paidUntilMs - creditMs
-      schedule(isRepollDue ? soonMs() : pauseMs())
+      schedule(isUrged ? hintGapMs : isRepollDue ? soonMs() : pauseMs())
     })
   }
 
-  driver.onHint(() => {
+  driver.onHint((isUrgent) => {
     noteActivity()
+    isUrged ||= isUrgent === true
     const isFirst = hintedMs === undefined
     hintedMs ??= clock.now()
     if (polling) isRepollDue = true
+    else if (isUrged) poll()
     else if (isFirst || clock.now() + hintGapMs <= hintedMs + hintDelayMsMax) schedule(soonMs())
   })
   poll()

@@ -375,7 +375,8 @@ export interface Driver {
   forget(tag: string): Promise<void>
   /**
    * Registers a listener that is called when a query is likely to show a change. Calls may be
-   * missed or spurious.
+   * missed or spurious. An urgent hint asks for a query without the usual pause; a driver issues
+   * only a few for each submission.
    */
-  onHint(listener: () => void): void
+  onHint(listener: (isUrgent?: boolean) => void): void
 }

@@ -93,7 +93,7 @@ export class BatchDriver implements Driver {
   readonly #starter = openStarter()
   readonly #shell: BatchShell
   readonly #scheduler: Scheduler
-  readonly #listeners: (() => void)[] = []
+  readonly #listeners: ((isUrgent: boolean) => void)[] = []
   #session: Session | undefined
   /** Dialects for the queues passed to `trackQueues`. */
   #named: readonly { readonly name: string; readonly dialect: SchedulerDialect }[] = []
@@ -148,7 +148,7 @@ export class BatchDriver implements Driver {
     } catch {
       // The machine has run out of file watches. Periodic polling is sufficient.
     }
-    watchRecords(session, () => this.#hint(session))
+    watchRecords(session, (isUrgent) => this.#hint(session, isUrgent))
     this.#session = session
   }
 
@@ -349,7 +349,7 @@ export class BatchDriver implements Driver {
     session?.tranches.delete(tag)
   }
 
-  onHint(listener: () => void): void {
+  onHint(listener: (isUrgent: boolean) => void): void {
     this.#listeners.push(listener)
   }
 
@@ -364,9 +364,9 @@ export class BatchDriver implements Driver {
     throw new SchedulerFailure('stopped', `the ${this.#dialect.title} driver is not started`)
   }
 
-  #hint(session: Session): void {
+  #hint(session: Session, isUrgent = false): void {
     if (this.#session !== session) return
-    for (const listener of this.#listeners) listener()
+    for (const listener of this.#listeners) listener(isUrgent)
   }
 
   async #submitOnce(

@@ -8,6 +8,7 @@
 import type { Submission } from '../driver.ts'
 import { quote } from '../processes/quote.ts'
 import { acceptExecRequest, waitForWakeup } from './exec-channel.ts'
+import { nextTaskLoop, selectLatestTask } from './next-task.ts'
 import { taskStart } from './view.ts'
 
 // Task records are named <directory>/.gridnode/<tag>, with these extensions:
@@ -16,6 +17,7 @@ import { taskStart } from './view.ts'
 //   .next    per job: the positions that it tried to claim after its own
 //   .now     per job: the position and process ID of its current task
 //   .bell    a FIFO that wakes the script from the same machine
+//   .idle    a job has cancelled the jobs that have no task left
 //   .last    written by the driver, per job: do not start further tasks
 //   .again   written by the driver on requeue: the task may run one more time
 //   .twice   the scheduler restarted the job on its own and abandoned the first run
@@ -85,6 +87,11 @@ export interface ScriptDialect {
    * with 1.
    */
   readonly reservedCodes?: readonly number[]
+  /**
+   * Shell command with which a job cancels other jobs of its array `$job`. `$positions` lists
+   * them, separated by commas.
+   */
+  readonly cancelCommand?: string
 }
 
 export interface ScriptOptions {
@@ -103,7 +110,8 @@ export function batchScript(
   dialect: ScriptDialect,
   { graceSeconds, hintPath, worklifeSeconds = 0 }: ScriptOptions,
 ): string {
-  const { tag, resources } = submission
+  const { tag, tasks, resources } = submission
+  const { cancelCommand } = dialect
   const shared = dialect.reaches === 'group'
   const reserved = dialect.reservedCodes?.join(' | ')
   const timed = dialect.suspendsForLocalJobs ? '0' : '$walltime'
@@ -114,14 +122,14 @@ ${dialect.identity.join('\n')}
 ${taskLookup(submission)}
 hint() { { echo >${quote(hintPath)}; } 2>/dev/null || :; }
 make_own() { [ -d "$own" ] || mkdir "$own" || [ -d "$own" ]; }
-claim() {
-  make_own || return
+create() {
   set -C
-  { echo "start $job $position" >"$base.start"; } 2>/dev/null
+  { echo "$2" >"$1"; } 2>/dev/null
   set -- $?
   set +C
   return $1
 }
+claim() { make_own && create "$base.start" "start $job $position"; }
 place "$position" || exit ${claimedElsewhereCode}
 cd "$directory" && make_own || exit ${noDirectoryCode}
 job_base=$base
@@ -208,7 +216,7 @@ finish() {
 }
 ${dialect.signals === 'looked' ? pollLoop : ''}
 run
-${worklifeSeconds === 0 ? '' : nextTaskLoop(submission.tasks.length, worklifeSeconds, shared)}
+${worklifeSeconds === 0 ? '' : nextTaskLoop({ tasks: tasks.length, worklifeSeconds, shared, cancelCommand })}
 hint
 ${reserved === undefined ? '' : `case $code in ${reserved}) code=1 ;; esac`}
 finish "$code"
@@ -312,50 +320,6 @@ function memoryMeasurement(group: string): string {
     done <"$memory/memory.stat"
   done </proc/self/cgroup
 } 2>/dev/null`
-}
-
-/** Sets the variables for the task that this job started last. */
-const selectLatestTask = `[ ! -f "$job_base.next" ] || while read -r next; do
-    case $next in *[!0-9]* | '') ;; *) place "$next" ;; esac
-  done <"$job_base.next"`
-
-/** Number of lanes that the tasks are divided into. Each lane is searched backward. */
-const lanes = 32
-
-/**
- * Generates the loop that starts unclaimed tasks as long as the scheduler's time limit leaves each
- * its full walltime. The scheduler starts an array from the front, so the loop takes tasks from the
- * back. Each job visits the lanes in a different order, so that few jobs contend for the same task.
- */
-function nextTaskLoop(tasks: number, worklifeSeconds: number, shared: boolean): string {
-  return `last=${tasks - 1} lanes=0 at=-1
-follow() {
-  [ -z "$how" ] && [ ! -e "$job_base.last" ] || return
-  # The job may be about to be terminated too. The other tasks have their own jobs.
-  case $code in 137 | 143) return 1 ;; esac
-  read -r now idle </proc/uptime
-  [ $((\${now%.*} - \${began%.*})) -lt ${worklifeSeconds} ] || return
-  while :; do
-    while [ "$at" -ge 0 ]; do
-      next=$at at=$((at - ${lanes}))
-      place "$next" && [ -d "$directory" ] && [ ! -e "$base.start" ] || continue
-      # Record the position first, so that the driver finds every claimed task.
-      echo "$next" >>"$job_base.next"
-      claim && return
-    done
-    [ "$lanes" -lt ${lanes} ] || return
-    lane=$(((position + lanes * (2 * position + 1)) % ${lanes})) lanes=$((lanes + 1))
-    [ "$lane" -gt "$last" ] || at=$((last - (last - lane) % ${lanes}))
-  done
-}
-while hint && follow; do
-  # Processes left by the previous task would use the resources of this task.
-  ${shared ? '' : 'if [ -n "$limit" ]; then kill -s KILL -- "-$child"; else'} deliver KILL${
-    shared ? '' : '; fi'
-  }
-  child=
-  run
-done 2>/dev/null`
 }
 
 /**

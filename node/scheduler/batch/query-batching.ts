@@ -4,13 +4,13 @@
 //
 // Invariant: a record only triggers a hint. The query still determines the state of a task.
 
-import { closeSync, constants, openSync } from 'node:fs'
+import { closeSync, constants, existsSync, openSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { clock } from '../../system/clock.ts'
 import { readEnd, readStart } from '../processes/task-records.ts'
 import type { BatchShell } from './dialect.ts'
 import type { BatchTask } from './task-state.ts'
-import type { Session } from './tranches.ts'
+import type { Session, Tranche } from './tranches.ts'
 
 const checkMs = 500
 /** Additional tasks are checked in later rounds. */
@@ -20,14 +20,17 @@ const tasksPerCheck = 128
  * limited because a task can forge its record.
  */
 const hintsPerState = 4
+/** Smaller tranches cause no urgent hints, so that these add at most one query per eight tasks. */
+const urgentTasksMin = 8 * hintsPerState
 
 /**
  * Calls `hint` whenever a task's records are ahead of its status, until the session stops. Polls,
- * because file watches do not report a compute node's writes to a shared file system.
+ * because file watches do not report a compute node's writes to a shared file system. The hint
+ * is urgent if a whole tranche has finished, because its slots are then idle until the next query.
  */
 export function watchRecords(
   { tranches, stopping }: Pick<Session, 'tranches' | 'stopping'>,
-  hint: () => void,
+  hint: (isUrgent: boolean) => void,
 ): void {
   const hinted = new WeakMap<BatchTask, { readonly state: string; readonly times: number }>()
   let turn = 0
@@ -37,6 +40,15 @@ export function watchRecords(
     const times = before?.state === state ? before.times : 0
     if (times >= hintsPerState || !isAhead(task)) return false
     hinted.set(task, { state, times: times + 1 })
+    return true
+  }
+  const urged = new WeakMap<Tranche, number>()
+  const needsUrgentHint = (tranche: Tranche): boolean => {
+    const times = urged.get(tranche) ?? 0
+    if (times >= hintsPerState || tranche.tasks.length < urgentTasksMin) return false
+    const open = tranche.tasks.filter(({ status }) => status.kind !== 'ended')
+    if (open.length === 0 || !open.every(hasEndRecord)) return false
+    urged.set(tranche, times + 1)
     return true
   }
   const timer = clock.every(checkMs, () => {
@@ -50,9 +62,14 @@ export function watchRecords(
       const first = (turn % Math.max(1, Math.ceil(some.length / tasksPerCheck))) * tasksPerCheck
       return some.slice(first, first + tasksPerCheck)
     })
-    if (checked.filter(needsHint).length > 0) hint()
+    const isUrgent = [...tranches.values()].filter(needsUrgentHint).length > 0
+    if (checked.filter(needsHint).length > 0 || isUrgent) hint(isUrgent)
   })
   stopping.signal.addEventListener('abort', () => timer.stop(), { once: true })
+}
+
+function hasEndRecord({ base }: BatchTask): boolean {
+  return existsSync(`${base}.end`)
 }
 
 function isAhead({ base, status }: BatchTask): boolean {

@@ -138,6 +138,7 @@ export const slurmScript: ScriptDialect = {
   memoryGroup: '$job_cgroup',
   suspendsForLocalJobs: true,
   killsScriptLast: true,
+  cancelCommand: 'scancel "${job}_[$positions]"',
 }
 
 /**
