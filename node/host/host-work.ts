@@ -14,7 +14,7 @@ import type { Outbox } from '../attachments/outbox.ts'
 import type { Loop } from '../loop/loop.ts'
 import { get } from '../loop/tables.ts'
 import type { Network } from '../net/interface.ts'
-import type { Driver, LocalAccount, Resources } from '../scheduler/driver.ts'
+import type { Driver, LocalAccount, Resources, Submission } from '../scheduler/driver.ts'
 import { usesSudo } from '../scheduler/processes/switch-account.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import type { Workspace } from '../staging/workspace.ts'
@@ -28,10 +28,11 @@ import { inputTreesOf, stageOwner } from './data/input-trees.ts'
 import { stageInputs, type StagedInputs } from './data/stage-inputs.ts'
 import { SourcesFailed, type Staging } from './data/staging.ts'
 import { openTransferTotals } from './data/transfer-totals.ts'
+import { refuseSubmissions } from './foreign-scripts/own-job.ts'
 import { processesOf } from './foreign-scripts/processes.ts'
 import { hasPreface } from './foreign-scripts/variables.ts'
 import { hostLogin } from './host-logins.ts'
-import { createTaskDirectories, startName } from './job-directories.ts'
+import { createTaskDirectories, sharesCommands, startName } from './job-directories.ts'
 import { localAccount } from './local-account.ts'
 import { isBareCommand, scriptArguments } from './script-setup.ts'
 import { openStagingProgress } from './staging-progress.ts'
@@ -178,11 +179,14 @@ function commandOf(
   { driver }: HostParts,
   document: Work['document'],
   environment: TaskEnvironment,
-): readonly string[] {
+): Pick<Submission, 'command' | 'pathSetup'> {
   const args = scriptArguments(document, environment)
-  // Under a batch scheduler, the setup also rejects submissions.
-  if (driver.kind === 'embedded' && isBareCommand(document, environment)) return args
-  return [`./.gridnode/${startName(document)}`, ...args]
+  const bare = isBareCommand(document, environment)
+  const withScript = [`./.gridnode/${startName(document)}`, ...args]
+  if (driver.kind === 'embedded') return { command: bare ? args : withScript }
+  // Under a batch scheduler, either the script or `pathSetup` rejects submissions.
+  if (!sharesCommands(document, environment)) return { command: withScript }
+  return { command: bare ? args : withScript, pathSetup: refuseSubmissions }
 }
 
 export async function submitTranche(
@@ -211,7 +215,7 @@ export async function submitTranche(
           taskIndex,
           directory: parts.workspace.directory(id, taskIndex),
         })),
-        command: commandOf(parts, document, environment),
+        ...commandOf(parts, document, environment),
         environment: variablesOf(work, environment, parts.site),
         resources: {
           coresPerTask: contract.cores,

@@ -65,6 +65,15 @@ export function startName(document: JobDocument): string {
 }
 
 /**
+ * Returns whether the tasks of a scheduler job can share the commands that reject submissions.
+ * Creating them takes longer than a short task. Images, views and modules need the task's own.
+ */
+export function sharesCommands(document: JobDocument, environment: TaskEnvironment): boolean {
+  if (hasPreface(document) || document.seen_at !== undefined) return false
+  return !environment.hasImage && environment.modules.length === 0
+}
+
+/**
  * Creates the task directories. Can be repeated after a crash.
  *
  * @throws the errors of `Workspace.place`
@@ -220,7 +229,8 @@ function scriptsOf({
   environment,
   isBatchHost = false,
 }: DirectoryPlan): Map<string, string> {
-  const refusesSubmissions = isBatchHost && !hasPreface(document)
+  const refusesSubmissions =
+    isBatchHost && !hasPreface(document) && !sharesCommands(document, environment)
   return scriptFiles(document.script, environment, { refusesSubmissions })
 }
 

@@ -77,6 +77,11 @@ export interface Submission {
   /** argv, run in the task's directory without a shell. */
   readonly command: readonly string[]
   readonly environment: Readonly<Record<string, string>>
+  /**
+   * Shell code that creates a directory of programs in a task's directory and prepends it to PATH.
+   * Only batch drivers run it, once for all tasks of a scheduler job.
+   */
+  readonly pathSetup?: string
   readonly resources: Resources
   readonly queue?: string
   /** Scheduler account to charge. Overrides an account in the configured arguments. */

@@ -133,7 +133,7 @@ claim() { make_own && create "$base.start" "start $job $position"; }
 place "$position" || exit ${claimedElsewhereCode}
 cd "$directory" && make_own || exit ${noDirectoryCode}
 job_base=$base
-how= child= interrupted= watcher=
+how= child= interrupted= watcher= task_path=
 ${signalHandlers}
 read -r began idle </proc/uptime
 released() {
@@ -158,11 +158,13 @@ limit=$(command -v timeout) && limit="$limit${shared ? ' --foreground' : ''} -k 
 task_variables() {
 ${exports(submission)}
   export GRIDNODE_TASK_ID
+  [ -z "$task_path" ] || export PATH="$task_path"
 }
 ${dialect.memoryGroup === undefined ? '' : memoryMeasurement(dialect.memoryGroup)}
 ${dialect.suspendsForLocalJobs ? suspendableWalltime : ''}
 run() {
   cd "$directory" || return
+  ${submission.pathSetup === undefined ? '' : pathPreparation(submission.pathSetup)}
   read -r up idle </proc/uptime
   (
   set -- $limit
@@ -221,6 +223,12 @@ hint
 ${reserved === undefined ? '' : `case $code in ${reserved}) code=1 ;; esac`}
 finish "$code"
 `
+}
+
+/** Sets `$task_path`, unless the directory that an earlier task of the job created still exists. */
+function pathPreparation(setup: string): string {
+  return `[ -d "\${task_path%%:*}" ] ||
+  task_path=$(task_path=; task_variables; eval ${quote(setup)} 2>>"$own/stderr"; printf %s "$PATH")`
 }
 
 /** Delays the exit after the task was killed externally, because the script may be killed next. */
