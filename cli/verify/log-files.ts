@@ -1,27 +1,40 @@
 // Finds exported ledgers and reads their files.
 
-import { open, readdir, stat } from 'node:fs/promises'
+import { closeSync, constants, fstatSync, openSync, readSync } from 'node:fs'
+import { readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
+import { setImmediate } from 'node:timers/promises'
 import type { LogFiles } from '../../protocol/accounting/verify/log-files.ts'
 
 export function directoryFiles(directory: string): LogFiles {
   return {
     name: directory,
     async read(path, bytesMax) {
-      const file = await open(join(directory, path)).catch(ignoreMissing)
-      if (!file) return undefined
+      // Lets the event loop handle signals and the responses of other threads.
+      await setImmediate()
       try {
-        const bytes = Buffer.allocUnsafe(Math.min(bytesMax, (await file.stat()).size) + 1)
-        let filled = 0
-        for (;;) {
-          const { bytesRead } = await file.read(bytes, filled, bytes.length - filled, filled)
-          if (bytesRead === 0) return bytes.subarray(0, filled)
-          filled += bytesRead
-        }
-      } finally {
-        await file.close()
+        return readStart(join(directory, path), bytesMax + 1)
+      } catch (error) {
+        return ignoreMissing(error)
       }
     },
+  }
+}
+
+/** Reads synchronously, because each call to the thread pool would wait for a busy core. */
+function readStart(path: string, bytesMax: number): Uint8Array {
+  // Opening a FIFO must not block the thread.
+  const file = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK)
+  try {
+    const bytes = Buffer.allocUnsafe(Math.min(bytesMax, fstatSync(file).size + 1))
+    let filled = 0
+    for (;;) {
+      const bytesRead = readSync(file, bytes, filled, bytes.length - filled, filled)
+      if (bytesRead === 0) return bytes.subarray(0, filled)
+      filled += bytesRead
+    }
+  } finally {
+    closeSync(file)
   }
 }
 

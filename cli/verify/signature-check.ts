@@ -27,11 +27,7 @@ export function isSigned({ publicKey, message, signature }: Signed): boolean {
 /** Returns true only if `verify` would accept the signature. False is inconclusive. */
 export function passesFastCheck({ publicKey, message, signature }: Signed): boolean {
   if (!sodium || signature.length !== 64 || !isSound(publicKey)) return false
-  return sodium.crypto_sign_verify_detached(
-    asBuffer(signature),
-    asBuffer(message),
-    asBuffer(publicKey),
-  )
+  return sodium.crypto_sign_verify_detached(signature, message, publicKey)
 }
 
 function isSound(publicKey: Uint8Array): boolean {
@@ -43,9 +39,4 @@ function isSound(publicKey: Uint8Array): boolean {
     soundKeys.set(name, sound)
   }
   return sound
-}
-
-/** Wraps the bytes in a Buffer without copying, as the libsodium binding requires. */
-function asBuffer(bytes: Uint8Array): Buffer {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
 }

@@ -3,7 +3,11 @@
 declare module 'sodium-native' {
   const sodium: {
     /** Throws if a buffer has the wrong length. */
-    crypto_sign_verify_detached(signature: Buffer, message: Buffer, publicKey: Buffer): boolean
+    crypto_sign_verify_detached(
+      signature: Uint8Array,
+      message: Uint8Array,
+      publicKey: Uint8Array,
+    ): boolean
   }
   export = sodium
 }

@@ -155,20 +155,23 @@ function openSpillFile(directory: string): SpillFile {
     write(records) {
       if (records.length === 0) return
       if (descriptor < 0) open()
-      const parts: Buffer[] = []
-      for (const [key, value] of records) {
-        const [name, text] = [Buffer.from(key), Buffer.from(pack(value))]
-        const header = Buffer.allocUnsafe(headerBytes)
-        header.writeUInt32LE(name.length, 0)
-        header.writeUInt32LE(name.length + text.length, 4)
+      const packed = records.map(([key, value]) => ({ key, text: pack(value) }))
+      const lengths = packed.map(
+        ({ key, text }) => Buffer.byteLength(key) + Buffer.byteLength(text),
+      )
+      const bytes = Buffer.allocUnsafe(lengths.reduce((sum, one) => sum + headerBytes + one, 0))
+      const from = size
+      for (const { key, text } of packed) {
+        const start = size - from
+        const keyBytes = bytes.write(key, start + headerBytes)
+        const length = keyBytes + bytes.write(text, start + headerBytes + keyBytes)
         const bucket = bucketOf(key)
-        header.writeDoubleLE(newest[bucket] as number, 8)
+        bytes.writeUInt32LE(keyBytes, start)
+        bytes.writeUInt32LE(length, start + 4)
+        bytes.writeDoubleLE(newest[bucket] as number, start + 8)
         newest[bucket] = size
-        size += headerBytes + name.length + text.length
-        parts.push(header, name, text)
+        size += headerBytes + length
       }
-      const bytes = Buffer.concat(parts)
-      const from = size - bytes.length
       for (let at = 0; at < bytes.length;) {
         at += writeSync(descriptor, bytes, at, bytes.length - at, from + at)
       }

@@ -9,7 +9,7 @@
 // signs, and strict base64. A parsed note is untrusted until `verifyNote` accepts it.
 
 import { assert } from './assert.ts'
-import { fromBase64, sha256, sign, toBase64, verify, type KeyPair } from './crypto.ts'
+import { sha256, sign, toBase64, verify, type KeyPair } from './crypto.ts'
 import { exceedsBytes, malformed, type Malformed } from './encoding.ts'
 import { ok, type Outcome } from './outcome.ts'
 
@@ -146,10 +146,12 @@ function parseSignatureLine(line: string): NoteSignature | undefined {
   const space = line.indexOf(' ', 2)
   if (space < 0) return undefined
   const name = line.slice(2, space)
-  const bytes = fromBase64(line.slice(space + 1))
   if (!knownNames.has(name) && !learnName(name)) return undefined
-  if (!bytes || bytes.length < 5) return undefined
-  return { name, keyId: readKeyId(bytes), signature: bytes.subarray(4) }
+  // Unlike `fromBase64`, this copies only the signature, which is small enough for the V8 heap.
+  const base64 = line.slice(space + 1)
+  const bytes = Buffer.from(base64, 'base64')
+  if (bytes.length < 5 || bytes.toString('base64') !== base64) return undefined
+  return { name, keyId: readKeyId(bytes), signature: new Uint8Array(bytes.subarray(4)) }
 }
 
 /** Cache of validated key names. The same few keys sign most notes. */
@@ -165,5 +167,5 @@ function learnName(name: string): boolean {
 }
 
 function readKeyId(bytes: Uint8Array): number {
-  return new DataView(bytes.buffer, bytes.byteOffset, 4).getUint32(0)
+  return ((bytes[0]! << 24) | (bytes[1]! << 16) | (bytes[2]! << 8) | bytes[3]!) >>> 0
 }
