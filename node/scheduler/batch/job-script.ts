@@ -120,7 +120,7 @@ export function batchScript(
 ${unblockSigchld}
 ${dialect.identity.join('\n')}
 ${taskLookup(submission)}
-hint() { { echo >${quote(hintPath)}; } 2>/dev/null || :; }
+hint() { { true >${quote(hintPath)}; } 2>/dev/null || :; }
 make_own() { [ -d "$own" ] || mkdir "$own" || [ -d "$own" ]; }
 create() {
   set -C
