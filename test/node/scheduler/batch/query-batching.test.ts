@@ -1,18 +1,19 @@
 // Hints from the records of tasks, and commands that several queues share.
 
 import { mkdirSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import type { BatchShell } from '../../../../node/scheduler/batch/dialect.ts'
 import { memoizingShell, watchRecords } from '../../../../node/scheduler/batch/query-batching.ts'
 import { restoreTranche } from '../../../../node/scheduler/batch/tranches.ts'
 import { clock } from '../../../../node/system/clock.ts'
-import { assert, suite } from '../../../harness.ts'
+import { assert, suite, type Context } from '../../../harness.ts'
 
 const t = suite('fewer calls to a scheduler')
 const tag = '00000000000000aa'
 
-t('a start or end record causes a bounded number of hints', (ctx) => {
-  const directory = ctx.tmp()
+/** `hintsIn` runs the periodic check and returns the urgency of each hint. */
+function watched(ctx: Context, size: number) {
+  const root = ctx.tmp()
   const tranche = restoreTranche({
     sequence: 1,
     note: { jobId: '7', cancelled: [] },
@@ -21,7 +22,10 @@ t('a start or end record causes a bounded number of hints', (ctx) => {
       jobName: 'x',
       command: ['true'],
       environment: {},
-      tasks: [{ taskIndex: 0, directory }],
+      tasks: Array.from({ length: size }, (_, at) => ({
+        taskIndex: at,
+        directory: join(root, `${at}`),
+      })),
       resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 60 },
     },
   })
@@ -32,23 +36,38 @@ t('a start or end record causes a bounded number of hints', (ctx) => {
     check = fn
     return { stop() {} }
   }
-  let hints = 0
+  let hints: boolean[] = []
   const session = { tranches: new Map([[tag, tranche]]), stopping: new AbortController() }
-  watchRecords(session, () => hints++)
-  const hintsIn = (checks: number): number => {
-    hints = 0
+  watchRecords(session, (isUrgent) => hints.push(isUrgent))
+  const hintsIn = (checks: number): boolean[] => {
+    hints = []
     for (let done = 0; done < checks; done++) check()
     return hints
   }
-  const task = tranche.tasks[0]!
-  assert.equal(hintsIn(3), 0)
-  mkdirSync(join(directory, '.gridnode'))
+  for (const { base } of tranche.tasks) mkdirSync(dirname(base), { recursive: true })
+  return { tasks: tranche.tasks, hintsIn }
+}
+
+const endRecord = 'end exited 0 100\n0m0.0s 0m0.0s\n0m0.0s 0m0.0s\ndone\n'
+
+t('a start or end record causes a bounded number of hints', (ctx) => {
+  const { tasks, hintsIn } = watched(ctx, 1)
+  const task = tasks[0]!
+  assert.equal(hintsIn(3), [])
   writeFileSync(`${task.base}.start`, 'start 7 0\n')
-  assert.equal(hintsIn(1), 1)
+  assert.equal(hintsIn(1), [false])
   task.status = { kind: 'running', startedEpochMs: 1 }
-  assert.equal(hintsIn(3), 0)
-  writeFileSync(`${task.base}.end`, 'end exited 0 100\n0m0.0s 0m0.0s\n0m0.0s 0m0.0s\ndone\n')
-  assert.equal(hintsIn(100), 4)
+  assert.equal(hintsIn(3), [])
+  writeFileSync(`${task.base}.end`, endRecord)
+  assert.equal(hintsIn(100), [false, false, false, false])
+})
+
+t('a large tranche causes a bounded number of urgent hints once it has finished', (ctx) => {
+  const { tasks, hintsIn } = watched(ctx, 32)
+  for (const { base } of tasks.slice(1)) writeFileSync(`${base}.end`, endRecord)
+  assert.equal(hintsIn(3), [])
+  writeFileSync(`${tasks[0]!.base}.end`, endRecord)
+  assert.equal(hintsIn(100), [true, true, true, true])
 })
 
 t('equal commands of one round run once', async () => {
