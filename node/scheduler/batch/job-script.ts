@@ -18,6 +18,7 @@ import { taskStart } from './view.ts'
 //   .now     per job: the position and process ID of its current task
 //   .bell    a FIFO that wakes the script from the same machine
 //   .idle    a job has cancelled the jobs that have no task left
+//   .lane    no unclaimed task is left in the lane that ends with this task (next-task.ts)
 //   .last    written by the driver, per job: do not start further tasks
 //   .again   written by the driver on requeue: the task may run one more time
 //   .twice   the scheduler restarted the job on its own and abandoned the first run

@@ -30,7 +30,7 @@ export function nextTaskLoop({
   shared,
   cancelCommand,
 }: LoopOptions): string {
-  return `last=${tasks - 1} lanes=0 at=-1 followed=
+  return `last=${tasks - 1} lanes=0 at=-1 followed= searched=
 ${cancelCommand === undefined ? '' : idleJobCancellation(cancelCommand)}
 follow() {
   [ -z "$how" ] && [ ! -e "$job_base.last" ] || return
@@ -41,14 +41,20 @@ follow() {
   while :; do
     while [ "$at" -ge 0 ]; do
       next=$at at=$((at - ${lanes}))
-      place "$next" && [ -d "$directory" ] && [ ! -e "$base.start" ] || continue
+      place "$next" && [ ! -e "$base.start" ] && [ -d "$directory" ] || continue
       # Record the position first, so that the driver finds every claimed task.
       echo "$next" >>"$job_base.next"
       claim && return
     done
+    [ -z "$searched" ] || create "$searched" ''
+    searched=
     [ "$lanes" -lt ${lanes} ] || break
     lane=$(((position + lanes * (2 * position + 1)) % ${lanes})) lanes=$((lanes + 1))
-    [ "$lane" -gt "$last" ] || at=$((last - (last - lane) % ${lanes}))
+    [ "$lane" -le "$last" ] || continue
+    at=$((last - (last - lane) % ${lanes}))
+    # Mark a lane that has no task left, so that not every job has to visit every task.
+    [ "$at" -ge ${lanes} ] && place "$at" || continue
+    if [ -e "$base.lane" ]; then at=-1; else searched=$base.lane; fi
   done
   ${cancelCommand === undefined ? '' : '[ -z "$followed" ] || cancel_idle'}
   return 1
