@@ -142,7 +142,7 @@ t('runs the right task in the right place, once', async (ctx) => {
   assert.equal(readFileSync(join(own, `${tag}.start`), 'utf8'), 'start 70 1\n')
   const end = readEnd(join(own, tag))
   assert.equal([end?.how, end?.exitCode], ['exited', 5])
-  assert.equal(readFileSync(join(root, 'hint'), 'utf8'), '\n')
+  assert.equal(readFileSync(join(root, 'hint'), 'utf8'), '')
   const second = await run(['sh', '-s'], { timeoutMs, input: script, env })
   assert.equal(second.code, claimedElsewhereCode)
   assert.equal(readFileSync(join(own, 'stdout'), 'utf8'), expected)
