@@ -23,7 +23,11 @@ export async function figures(_: Context, program: string): Promise<Figure[]> {
   for (const scheduling of ['tuned', 'default'] as const) {
     // Each cluster stops before the next one starts.
     const ctx = benchContext()
-    measured.push(await measure(ctx, program, scheduling).finally(() => ctx.end()))
+    try {
+      measured.push(await measure(ctx, program, scheduling))
+    } finally {
+      await ctx.end()
+    }
   }
   return measured
 }
