@@ -17,7 +17,7 @@ class Bytes extends Uint8Array<ArrayBuffer> {
     for (let at = 0; at < this.length; at += piece) {
       latin1 += String.fromCharCode(...this.subarray(at, at + piece))
     }
-    if (encoding === 'latin1') return latin1
+    if (encoding === 'latin1' || encoding === 'binary') return latin1
     const base64 = btoa(latin1)
     return encoding === 'base64'
       ? base64

@@ -9,11 +9,11 @@ import { buffer } from './node-bytes.ts'
 Object.assign(globalThis, { Buffer: buffer })
 
 type Part = Uint8Array | string
-type Form = 'hex' | 'buffer'
+type Form = 'hex' | 'binary'
 
 const bytesOf = (part: Part): Uint8Array => (typeof part === 'string' ? buffer.from(part) : part)
 const formed = (hash: Uint8Array, form?: Form) =>
-  form === 'hex' ? buffer.from(hash).toString('hex') : buffer.from(hash)
+  form === undefined ? buffer.from(hash) : buffer.from(hash).toString(form)
 
 export const hash = (_: 'sha256', part: Part, form: Form) => formed(sha256(bytesOf(part)), form)
 
