@@ -53,6 +53,7 @@ import {
 
 const startGraceSeconds = 30
 const holdValidMs = 3_600_000
+const rampTasksMin = 64
 
 /**
  * [TRANCHE-1] Commits up to `requested` pending tasks under a contract. The credit hold is in the
@@ -92,6 +93,7 @@ function commitTranche(turn: Turn, id: ContractId, requested: number): number {
     affordable(turn, contract, job),
     leftInTime(turn, contract),
     trancheTasksMax(documentOf(turn, job.id).data),
+    rampLimit(contract),
   )
   const { size, checkpoint } = nextTranche(turn, job, Math.min(requested, limit))
   const { taken: tasks, rest } = takeRanges(job.waiting, size)
@@ -159,6 +161,14 @@ function commitTranche(turn: Turn, id: ContractId, requested: number): number {
   scheduleStartCheck(turn, contract)
   sendDocuments(turn, tranche.id)
   return rangesSize(tasks)
+}
+
+/**
+ * A host creates all directories of a tranche before it starts a task. When tasks turn out to be
+ * short [CONTRACT-7], the tranches therefore grow by doubling, so that the slots do not stay idle.
+ */
+function rampLimit({ committed, ran }: HomeContract): number {
+  return ran.tasks === 0 ? limits.tasksPerTranche : Math.max(rampTasksMin, committed)
 }
 
 export function affordable(turn: Turn, contract: HomeContract, job: Job): number {
