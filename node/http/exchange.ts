@@ -9,6 +9,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
 import { clock } from '../system/clock.ts'
 import type { ApiError } from './api/jobs.ts'
+import { movePiece } from './body-buffers.ts'
 import type { FileStream } from './endpoint.ts'
 import { firstBytes, selectRange } from './range.ts'
 import { apiStatus, type ApiReason, type ApiRefusal } from './refusal.ts'
@@ -26,11 +27,14 @@ function errorText(refusal: ApiRefusal): string {
 /**
  * Reads a body. Returns `too_large`, or `busy` if the budget is exhausted. @throws if the client
  * disconnects
+ *
+ * @param into a buffer of at least the stated length
  */
 export async function readBody(
   request: IncomingMessage,
   bytesMax: number,
   budget: BodyBudget,
+  into?: Buffer,
 ): Promise<Outcome<Uint8Array, ApiRefusal>> {
   const stated = Number(request.headers['content-length'] ?? 0)
   if (stated > bytesMax) return tooLarge(bytesMax, `${stated}`)
@@ -44,9 +48,12 @@ export async function readBody(
         return refuse({ reason: 'busy', detail: 'too many requests are in progress; try again' })
       }
       budget.bytesLeft -= piece.length
+      const offset = bytes
       bytes += piece.length
-      chunks.push(piece)
+      if (into) movePiece(piece, into, offset)
+      else chunks.push(piece)
     }
+    if (into) return ok(into.subarray(0, bytes))
     return ok(chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks, bytes))
   } finally {
     budget.bytesLeft += bytes

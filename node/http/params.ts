@@ -77,6 +77,7 @@ export function note(bodyBytesMax: number): ParamsParser<{ readonly note: string
   }
 }
 
+/** The bytes are valid until the handler has responded. */
 export function bytes(bodyBytesMax: number): ParamsParser<{ readonly bytes: Uint8Array }> {
   return { parameters: [], bodyBytesMax, read: (_, body) => ok({ bytes: body }) }
 }

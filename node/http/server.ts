@@ -17,6 +17,7 @@ import { codeOf, messageOf, Problem } from '../system/failure.ts'
 import { http } from '../system/http.ts'
 import type { Logger } from '../system/logger.ts'
 import type { Gate } from './authentication.ts'
+import { borrowBodyBuffer } from './body-buffers.ts'
 import { authorize, callerName } from './caller.ts'
 import type { Endpoint } from './endpoint.ts'
 import {
@@ -284,7 +285,8 @@ async function handleRequest(
     const stated = Number(request.headers['content-length'] ?? 0)
     if (stated <= endpoint.bodyBytesMax) response.writeContinue()
   }
-  const body = await readBody(request, endpoint.bodyBytesMax, shared.budget)
+  using borrowed = borrowBodyBuffer(Number(request.headers['content-length']))
+  const body = await readBody(request, endpoint.bodyBytesMax, shared.budget, borrowed?.buffer)
   if (!body.ok) return body
   const params = endpoint.read({ pathParam, query, body: body.value })
   if (!params.ok) return params
@@ -296,6 +298,8 @@ async function handleRequest(
     shared.bounds.responseMs,
   )
   if (!result.ok) return result
+  // After a timeout or a failure, the handler may still be using the body.
+  borrowed?.recycle()
   if (endpoint.log) {
     shared.logAction?.(callerName(caller), endpoint.log(params.value, result.value), result.value)
   }

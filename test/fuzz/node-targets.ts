@@ -23,6 +23,7 @@ import {
 } from '../../node/net/frames.ts'
 import { netBounds } from '../../node/net/limits.ts'
 import type { ReadingPipe } from '../../node/net/pipe.ts'
+import { creditFrame, parseCredit } from '../../node/net/striped-frames.ts'
 import { parseIndexes } from '../../node/scheduler/batch/indexes.ts'
 import { indexRows } from '../../node/scheduler/batch/rows.ts'
 import { failureOf } from '../../node/scheduler/batch/shell.ts'
@@ -125,6 +126,17 @@ const frames = (corpus: Corpus): Target[] => [
           textOf(await readBody(pipe, header.bytes))
         }
       }, isFailure)
+    },
+  },
+  {
+    name: 'credits of striped transfers',
+    cost: 1,
+    bytes: true,
+    seeds: () => [latin1(creditFrame({ stamp: 7, blockLimit: 9, received: [1, 2] }).subarray(5))],
+    check(input) {
+      const credit = onlyThrows(() => parseCredit(Buffer.from(input, 'latin1')), isFailure)
+      if (credit)
+        same(latin1(creditFrame(credit).subarray(5)), latin1(Buffer.from(input, 'latin1')))
     },
   },
   {

@@ -4,7 +4,9 @@
 
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { createInterface } from 'node:readline'
 import { eventually, exitOf, type Context } from '../harness.ts'
 
 export interface LinePlan {
@@ -60,6 +62,26 @@ export async function openLine(ctx: Context, plan: LinePlan): Promise<Line> {
     // A device that is down drops what arrives, and the other end sees only silence.
     setCut: (isCut) => ip(`-n ${names[1]} link set ${names[1]} ${isCut ? 'down' : 'up'}`),
   }
+}
+
+/** Sends a small packet across the line and back every 50 ms, and reports each round trip. */
+export function probeLine(ctx: Context, { ends }: Line, onRoundTrip: (ms: number) => void): void {
+  const socket = "const socket = require('node:dgram').createSocket('udp4');"
+  const echo = `socket.on('message', (sent, from) => socket.send(sent, from.port, from.address))
+    socket.bind(7, '${ends[1].address}')`
+  const probe = `socket.on('message', (sent) => console.log('%s', performance.now() - sent))
+    setInterval(() => socket.send(String(performance.now()), 7, '${ends[1].address}'), 50)`
+  for (const [index, script] of [probe, echo].entries()) {
+    const [program, ...args] = [...ends[index]!.within, process.execPath, '-e', socket + script]
+    const child = spawn(program, args, { stdio: ['ignore', 'pipe', 'inherit'] })
+    ctx.after(() => child.kill('SIGKILL'))
+    createInterface(child.stdout).on('line', (text) => onRoundTrip(Number(text)))
+  }
+}
+
+/** Returns the bytes that have arrived at the end of the line where this process runs. */
+export function receivedBytes(pid: number): number {
+  return Number(/^\s*gn\w+:\s*(\d+)/m.exec(readFileSync(`/proc/${pid}/net/dev`, 'utf8'))![1])
 }
 
 function ip(args: string): void {

@@ -209,22 +209,33 @@ export async function resultFile(
   return tree && (await loadTree(store, tree)).manifest.files.find(({ path }) => path === name)
 }
 
-/** Streams a file's bytes, starting at `offset`. */
+/**
+ * Streams a file's bytes, starting at `offset`.
+ *
+ * @param isReusing saves allocations, but a piece is overwritten once two more are requested
+ */
 export async function* fileBytes(
   store: ChunkStore,
   file: ManifestFile,
   offset = 0,
+  isReusing = false,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   // [STAGE-6] All chunks except the last have the same size.
   const first = Math.floor(offset / limits.chunkBytes)
   let at = first * limits.chunkBytes
   const hashes = file.chunks.slice(first) as readonly Hash[]
+  const buffers: Buffer[] = []
+  const read = async (index: number): Promise<Buffer | undefined> => {
+    if (!isReusing || hashes.length <= 3) return store.read(hashes[index]!)
+    const buffer = (buffers[index % 3] ??= Buffer.allocUnsafeSlow(limits.chunkBytes))
+    const length = await store.readInto(hashes[index]!, buffer)
+    return length === undefined ? undefined : buffer.subarray(0, length)
+  }
   let ahead: Promise<Buffer | undefined> | undefined
   for (const [index, hash] of hashes.entries()) {
-    const bytes = await (ahead ?? store.read(hash))
+    const bytes = await (ahead ?? read(index))
     // Many callers need only one chunk, so reading ahead starts with the second.
-    const next = index > 0 ? hashes[index + 1] : undefined
-    ahead = next && store.read(next)
+    ahead = index > 0 && index + 1 < hashes.length ? read(index + 1) : undefined
     // The caller may stop before it is awaited.
     ahead?.catch(() => undefined)
     if (!bytes)

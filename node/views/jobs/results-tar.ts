@@ -49,7 +49,8 @@ export async function resultsTar(tables: Tables, store: ChunkStore, job: Job): P
 }
 
 export function resultDownload(store: ChunkStore, file: ManifestFile): FileStream {
-  const from = (offset: number): AsyncIterable<Uint8Array> => fileBytes(store, file, offset)
+  // The server has sent a large piece before it requests the next one.
+  const from = (offset: number): AsyncIterable<Uint8Array> => fileBytes(store, file, offset, true)
   const version = sha256Hex(file.chunks.join())
   return { sizeBytes: file.sizeBytes, bytes: from(0), resumable: { version, from } }
 }

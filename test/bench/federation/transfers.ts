@@ -12,7 +12,7 @@ import { join } from 'node:path'
 import { run } from '../../e2e/command.ts'
 import type { Site } from '../../e2e/site.ts'
 import { assert, eventually, exitOf, type Context } from '../../harness.ts'
-import { openLine, type Line } from '../../wan/line.ts'
+import { openLine, probeLine, receivedBytes, type Line } from '../../wan/line.ts'
 import { median, seconds, timeFigure, type Figure } from '../results.ts'
 import { command, openSites } from './sites.ts'
 
@@ -31,6 +31,13 @@ interface Timing {
   readonly transfer: number
   /** The time before the transfer. */
   readonly lead: number
+  /** The round trips of small packets during the transfer, in milliseconds. */
+  readonly probes: readonly number[]
+}
+
+interface Probe {
+  readonly ms: number
+  readonly roundTripMs: number
 }
 
 export async function figures(ctx: Context, program: string): Promise<Figure[]> {
@@ -45,6 +52,8 @@ async function onLine(ctx: Context, program: string, roundTripMs: number): Promi
     { name: 'home.example', at: line.ends[0] },
     { name: 'host.example', at: line.ends[1] },
   ])) as [Site, Site]
+  const probes: Probe[] = []
+  probeLine(ctx, line, (roundTripMs) => probes.push({ ms: performance.now(), roundTripMs }))
   const folder = ctx.tmp()
   const submit = ['submit', '--wait', '--quiet', '--sites', host.name, '--walltime', '5m']
   const timings = { input: [] as Timing[], result: [] as Timing[] }
@@ -52,13 +61,15 @@ async function onLine(ctx: Context, program: string, roundTripMs: number): Promi
     writeRandom(join(folder, 'input'))
     const check = ['sh', '-c', `test $(stat -c %s input) = ${sizeBytes}`]
     timings.input.push(
-      await timed(host, () => command(home, folder, [...submit, '--in', 'input', '--', ...check])),
+      await timed(host, probes, () =>
+        command(home, folder, [...submit, '--in', 'input', '--', ...check]),
+      ),
     )
     // A sparse file with a random mark in every chunk takes no time to create, and no chunk repeats.
     const mark = 'dd if=/dev/urandom of=result bs=32 count=1 conv=notrunc status=none'
     const create = `truncate -s ${sizeBytes} result; for i in $(seq 0 4 ${mebibytes - 1}); do ${mark} seek=$((i * 32768)); done`
     const job = ['--out', 'result', '--fetch', 'fetched', '--', 'sh', '-c', create]
-    timings.result.push(await timed(home, () => command(home, folder, [...submit, ...job])))
+    timings.result.push(await timed(home, probes, () => command(home, folder, [...submit, ...job])))
     assert.equal(statSync(join(folder, 'fetched/result')).size, sizeBytes)
     rmSync(join(folder, 'fetched'), { recursive: true })
   }
@@ -68,18 +79,26 @@ async function onLine(ctx: Context, program: string, roundTripMs: number): Promi
   const goal = roundTripMs > 0 ? 0.6 : 0.85
   return Object.entries(timings).flatMap(([kind, all]) => {
     const name = `${mebibytes} MiB ${kind}, 1 Gbit/s, ${roundTripMs} ms`
-    const against = (part: keyof Timing, peer: number) =>
+    const against = (part: 'total' | 'transfer', peer: number) =>
       all.map((one) => ({ ours: one[part], peer }))
     const alone = timeFigure(
       `${name}, transfer alone`,
       'the line',
       against('transfer', lineSeconds),
     )
+    const delays = all.flatMap((one) => one.probes)
     const leadMs = Math.round(median(all.map(({ lead }) => lead)) * 1_000)
     return [
       timeFigure(`${name}, end to end (goal: ${goal})`, 'the line', against('total', lineSeconds)),
       ...(scp ? [timeFigure(`${name}, end to end (goal: 3)`, 'scp', against('total', scp))] : []),
       { ...alone, ours: `${alone.ours} after ${leadMs} ms, ${peak}` },
+      {
+        name: `${name}, round trip meanwhile`,
+        ours: `median ${Math.round(median(delays))} ms, at most ${Math.round(Math.max(...delays))} ms`,
+        peerName: 'the idle line',
+        peer: `${roundTripMs} ms`,
+        ratio: '',
+      },
     ]
   })
 }
@@ -90,13 +109,17 @@ function writeRandom(path: string): void {
   for (let count = 0; count < mebibytes; count++) appendFileSync(path, randomFillSync(block))
 }
 
-async function timed(receiver: Site, work: () => Promise<unknown>): Promise<Timing> {
+async function timed(
+  receiver: Site,
+  probes: readonly Probe[],
+  work: () => Promise<unknown>,
+): Promise<Timing> {
   // Earlier rounds must not be written to disk during this one.
   execFileSync('sync')
-  const before = receivedBytes(receiver)
+  const before = receivedBytes(receiver.pid())
   const samples: { readonly ms: number; readonly bytes: number }[] = []
   const sampling = setInterval(
-    () => samples.push({ ms: performance.now(), bytes: receivedBytes(receiver) - before }),
+    () => samples.push({ ms: performance.now(), bytes: receivedBytes(receiver.pid()) - before }),
     20,
   )
   const total = await seconds(async () => void (await work())).finally(() =>
@@ -106,16 +129,13 @@ async function timed(receiver: Site, work: () => Promise<unknown>): Promise<Timi
   const marginBytes = 128 * 1024
   const first = samples.findLast(({ bytes }) => bytes < marginBytes)!
   const last = samples.find(({ bytes }) => bytes > samples.at(-1)!.bytes - marginBytes)!
+  const during = probes.filter(({ ms }) => ms > first.ms && ms <= last.ms)
   return {
     total,
+    probes: during.map(({ roundTripMs }) => roundTripMs),
     lead: (first.ms - samples[0]!.ms) / 1_000,
     transfer: (last.ms - first.ms) / 1_000,
   }
-}
-
-function receivedBytes(site: Site): number {
-  const devices = readFileSync(`/proc/${site.pid()}/net/dev`, 'utf8')
-  return Number(/^\s*gn\w+:\s*(\d+)/m.exec(devices)![1])
 }
 
 function peakMebibytes(site: Site): number {

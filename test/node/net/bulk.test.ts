@@ -190,10 +190,12 @@ t('messages and requests go on while a transfer runs', async (ctx) => {
   const source = sourceOf()
   const { a, b } = await pair(ctx, source)
   let done = false
-  const transfer = read(a.network.fetch(b.name, `${64 * mebibyte}`, never)).then((got) => {
-    done = true
-    return got
-  })
+  const transfer = read(a.network.fetch(b.name, `${64 * mebibyte}`, never, Infinity)).then(
+    (got) => {
+      done = true
+      return got
+    },
+  )
   let exchanged = 0
   while (!done) {
     await a.network.request(b.name, 'x', { timeoutMs: 600_000 })

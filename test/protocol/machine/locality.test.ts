@@ -154,8 +154,17 @@ t('[PLACE-1] the home lacks only sources, and a host has what its task produced'
   assert.equal(estimate(world, home!, host!)?.bytes, gigabyte, 'an award alone proves nothing')
   runAll(world, host!)
   const [tranche, pieces] = [homeTranches(home!)[0]!.id, [piece('result', gigabyte)]]
-  happen(world, home!, { kind: 'resultTaken', job: job.id, task: 0, tranche, pieces })
+  happen(world, home!, {
+    kind: 'resultTaken',
+    job: job.id,
+    task: 0,
+    tranche,
+    pieces,
+    bytesPerMs: 100_000,
+  })
   assert.equal(estimate(world, home!, host!, inputs(...pieces))?.bytes, 0)
+  const fresh = estimate(world, home!, host!, inputs(piece('new', gigabyte)))
+  assert.equal(fresh?.seconds, 10, '[PLACE-2] the rate of the results applies')
 })
 
 t('[PLACE-1] the oldest pieces are evicted at the limit', () => {
