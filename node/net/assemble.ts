@@ -10,7 +10,7 @@
 import { Server } from 'node:net'
 import type { gossipsub, GossipSub } from '@chainsafe/libp2p-gossipsub'
 import { identify, type Identify } from '@libp2p/identify'
-import type { ConnectionGater, Libp2p, PrivateKey } from '@libp2p/interface'
+import type { ConnectionGater, Libp2p, MessageStream, PrivateKey } from '@libp2p/interface'
 import { noise } from '@libp2p/noise'
 import { tcp } from '@libp2p/tcp'
 import { tls } from '@libp2p/tls'
@@ -39,6 +39,8 @@ export interface AssembleOptions {
 const muxerKeepAliveMs = 300_000
 const socketIdleMs = 2 * muxerKeepAliveMs
 
+const joinedBytesMax = 16 * 1024
+
 const socketOptions = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 30_000 }
 
 /**
@@ -58,7 +60,7 @@ export function stackOf(bounds: NetBounds) {
     ],
     // The dialing side prefers the first. TLS certificates have a start of validity, so TLS fails
     // if two clocks differ by more than an hour. Noise does not depend on clocks.
-    connectionEncrypters: [noise(), tls()],
+    connectionEncrypters: [withJoinedWrites(noise()), tls()],
     streamMuxers: [
       yamux({
         keepAliveInterval: muxerKeepAliveMs,
@@ -78,6 +80,26 @@ export function stackOf(bounds: NetBounds) {
       outboundStreamProtocolNegotiationTimeout: bounds.handshakeMs,
       reconnectRetries: 0,
     },
+  }
+}
+
+/**
+ * Noise sends the length of a message and its body as separate buffers, and the transport writes
+ * each as its own TCP segment. Joining small ones halves the system calls and the peer's wakeups.
+ */
+function withJoinedWrites(create: ReturnType<typeof noise>): ReturnType<typeof noise> {
+  const joined = <Stream extends MessageStream>(stream: Stream): Stream => {
+    const send = stream.send.bind(stream)
+    stream.send = (data) => send(data.byteLength <= joinedBytesMax ? data.subarray() : data)
+    return stream
+  }
+  return (components) => {
+    const encrypter = create(components)
+    const inbound = encrypter.secureInbound.bind(encrypter)
+    const outbound = encrypter.secureOutbound.bind(encrypter)
+    encrypter.secureInbound = (stream, options) => inbound(joined(stream), options)
+    encrypter.secureOutbound = (stream, options) => outbound(joined(stream), options)
+    return encrypter
   }
 }
 
