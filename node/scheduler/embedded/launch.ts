@@ -35,7 +35,7 @@ export interface Launcher {
   readonly groups: MemoryGroups | undefined
   /** The most recent command wrapper, and the number of times that it has changed. */
   readonly wrappers: { last: string; count: number }
-  /** The most recently built wrapper, which applies to a tranche's tasks in one parent directory. */
+  /** The last wrapper built, which applies to a tranche's tasks in one parent directory. */
   recent?: { tag: string; parent: string; wrapper: string; builtMs: number }
   /** Tasks that are currently offered to supervisors. */
   readonly ahead: Set<Task>
