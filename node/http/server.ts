@@ -281,11 +281,10 @@ async function handleRequest(
   const query = new URLSearchParams(search)
   const invalid = checkQuery(query, endpoint.parameters)
   if (invalid) return refuse(invalid)
-  if (request.headers.expect === '100-continue') {
-    const stated = Number(request.headers['content-length'] ?? 0)
-    if (stated <= endpoint.bodyBytesMax) response.writeContinue()
-  }
-  using borrowed = borrowBodyBuffer(Number(request.headers['content-length']))
+  const stated = Number(request.headers['content-length'] ?? 0)
+  const isWaiting = request.headers.expect === '100-continue'
+  if (isWaiting && stated <= endpoint.bodyBytesMax) response.writeContinue()
+  using borrowed = borrowBodyBuffer(stated)
   const body = await readBody(request, endpoint.bodyBytesMax, shared.budget, borrowed?.buffer)
   if (!body.ok) return body
   const params = endpoint.read({ pathParam, query, body: body.value })
@@ -298,11 +297,9 @@ async function handleRequest(
     shared.bounds.responseMs,
   )
   if (!result.ok) return result
-  // After a timeout or a failure, the handler may still be using the body.
-  borrowed?.recycle()
-  if (endpoint.log) {
+  borrowed?.recycle() // After a timeout, the handler may still be using the body.
+  if (endpoint.log)
     shared.logAction?.(callerName(caller), endpoint.log(params.value, result.value), result.value)
-  }
   const streams = isStream(result.value)
   if (streams) shared.counters.add('api_streams_open')
   try {

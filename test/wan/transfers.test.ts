@@ -1,13 +1,13 @@
 // Tests a large transfer between two daemons on an emulated line with latency and packet loss.
 // takes 30 s
 
-import { randomBytes } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { PeerRow } from '../../node/http/api/jobs.ts'
 import { command, openSites } from '../bench/federation/sites.ts'
 import { program, type Site } from '../e2e/site.ts'
 import { assert, eventually, suite } from '../harness.ts'
+import { randomBytes } from '../seed.ts'
 import { openLine, receivedBytes } from './line.ts'
 
 const t = suite('wan: transfers')

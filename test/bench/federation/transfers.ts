@@ -5,13 +5,13 @@
 // to the last data on the line, according to the packet counters of the receiving end.
 
 import { execFileSync, spawn } from 'node:child_process'
-import { randomFillSync } from 'node:crypto'
 import { once } from 'node:events'
 import { appendFileSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { run } from '../../e2e/command.ts'
 import type { Site } from '../../e2e/site.ts'
 import { assert, eventually, exitOf, type Context } from '../../harness.ts'
+import { randomBytes } from '../../seed.ts'
 import { openLine, probeLine, receivedBytes, type Line } from '../../wan/line.ts'
 import { median, seconds, timeFigure, type Figure } from '../results.ts'
 import { command, openSites } from './sites.ts'
@@ -105,8 +105,7 @@ async function onLine(ctx: Context, program: string, roundTripMs: number): Promi
 
 function writeRandom(path: string): void {
   writeFileSync(path, '')
-  const block = Buffer.alloc(mebibyte)
-  for (let count = 0; count < mebibytes; count++) appendFileSync(path, randomFillSync(block))
+  for (let count = 0; count < mebibytes; count++) appendFileSync(path, randomBytes(mebibyte))
 }
 
 async function timed(
