@@ -1,7 +1,6 @@
 // Tests attachments between two chunk stores: which trees need no fetch, the sender's window, and
 // what a receiver does with data that it did not ask for.
 
-import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { attachmentBytesMax, encodeAttachment } from '../../node/attachments/format.ts'
 import { openInbox } from '../../node/attachments/inbox.ts'
@@ -14,6 +13,7 @@ import type { ContractId, Hash, SiteName } from '../../protocol/base/ids.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
 import { unstartedTask } from '../../protocol/rules/jobs/run.ts'
 import { assert, eventually, suite, type Context } from '../harness.ts'
+import { randomBytes } from '../seed.ts'
 import { openSite, plant, tranche, wireTo } from './staging/sites.ts'
 
 const t = suite('attachments')

@@ -1,5 +1,4 @@
-// The simulator's command line:
-//
+// The command line of the simulator:
 //   npm run sim -- --seed N [--trace]      one seed; with --trace its whole transcript
 //   npm run sim -- --seed N --shrink       a smaller run that breaks the same law
 //   npm run sim -- --seeds A-B             many seeds; a failing one prints how to replay it

@@ -18,7 +18,7 @@ const windowSeconds = Number(process.env['GRIDNODE_BENCH_SECONDS'] ?? 90)
 const settleSeconds = 120
 
 export async function figures(ctx: Context, program: string): Promise<Figure[]> {
-  const released = await releasedProgram()
+  const released = releasedProgram(ctx)
   if (program === released) return []
   const [ours, theirs] = [await idleCpuMs(ctx, program), await idleCpuMs(ctx, released)]
   return [

@@ -1,10 +1,10 @@
 // Counts the round trips of a small job: `submit --fetch` of one task with a small input and result
 // at another site, on a line with 100 ms of latency and on the same line without latency.
 
-import { randomBytes } from 'node:crypto'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Context } from '../../harness.ts'
+import { randomBytes } from '../../seed.ts'
 import { openLine } from '../../wan/line.ts'
 import { median, paired, seconds, timeFigure, type Figure, type Pair } from '../results.ts'
 import { command, openSites } from './sites.ts'
