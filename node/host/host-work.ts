@@ -17,6 +17,7 @@ import type { Network } from '../net/interface.ts'
 import type { Driver, LocalAccount, Resources, Submission } from '../scheduler/driver.ts'
 import { usesSudo } from '../scheduler/processes/switch-account.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
+import type { EarlyCopies } from '../staging/early-copies.ts'
 import type { Workspace } from '../staging/workspace.ts'
 import { clock } from '../system/clock.ts'
 import { codeOf, Failure, messageOf } from '../system/failure.ts'
@@ -101,16 +102,7 @@ export async function stageTranche(
   const work = workOf(parts, id)
   if (!work) return
   try {
-    const account = await accountOf(work, signal)
-    const inputs = await fetchInputs(parts, work, { account, mayDownload: !defer, signal })
-    if (!inputs) return defer?.()
-    const environment = await environmentFor(parts, work, account)
-    const isBatchHost = parts.driver.kind !== 'embedded'
-    const plan = { ...work, ...inputs, site: parts.site, account, environment, isBatchHost }
-    await createTaskDirectories(parts, plan, signal)
-    if (account && isBatchHost && !usesSudo()) {
-      await requireAccess(account, parts.workspace.directory(id, work.tranche.tasks[0]![0]), signal)
-    }
+    if (!(await prepareTasks(parts, work, { mayDownload: !defer, signal }))) return defer?.()
     parts.loop.push({ kind: 'trancheStaged', tranche: id })
   } catch (error) {
     if (signal.aborted) return
@@ -127,6 +119,34 @@ export async function stageTranche(
   }
 }
 
+/** Returns false if the tranche needs downloads, which are not allowed. */
+async function prepareTasks(
+  parts: HostParts,
+  work: Work,
+  { mayDownload, signal }: Pick<Staging, 'mayDownload' | 'signal'>,
+): Promise<boolean> {
+  const { site, workspace } = parts
+  const { id, tasks } = work.tranche
+  const account = await accountOf(work, signal)
+  // The first job of an account runs a login shell, which overlaps with the transfer.
+  void hostLogin(parts, account)
+  const isBatchHost = parts.driver.kind !== 'embedded'
+  const copies = workspace.earlyCopies(id)
+  try {
+    const inputs = await fetchInputs(parts, work, { account, mayDownload, signal }, copies)
+    if (!inputs) return false
+    const environment = await environmentFor(parts, work, account)
+    const plan = { ...work, ...inputs, site, account, environment, isBatchHost, copies }
+    await createTaskDirectories(parts, plan, signal)
+  } finally {
+    await copies.remove()
+  }
+  if (account && isBatchHost && !usesSudo()) {
+    await requireAccess(account, workspace.directory(id, tasks[0]![0]), signal)
+  }
+  return true
+}
+
 export function inputTreeOf({ tranche, document }: Work): Hash | undefined {
   return tranche.inputs?.tree ?? parseHash(document.inputs)
 }
@@ -135,10 +155,11 @@ async function fetchInputs(
   parts: HostParts,
   work: Work,
   options: Pick<Staging, 'account' | 'mayDownload' | 'signal'>,
+  copies: EarlyCopies,
 ): Promise<StagedInputs | undefined> {
   const { site, store, data } = parts
   const progress = openStagingProgress(parts.loop, work.tranche.id)
-  const [trees, transfers] = [inputTreesOf(parts, work), openTransferTotals(progress)]
+  const [trees, transfers] = [inputTreesOf(parts, work, copies), openTransferTotals(progress)]
   try {
     return await stageInputs({ ...work, ...options, site, store, data, trees, transfers })
   } finally {
@@ -361,6 +382,7 @@ export async function removeTranche(parts: HostParts, id: TrancheId): Promise<vo
     try {
       await parts.driver.forget(id)
       await parts.workspace.removeTasks(id, [...rangesValues(tranche.tasks)])
+      await parts.workspace.earlyCopies(id).remove()
       await parts.store.release(outOwner(id))
       await parts.store.release(stageOwner(id))
       await parts.data.release(id)

@@ -14,6 +14,7 @@ import type { LocalAccount } from '../scheduler/driver.ts'
 import { temporaryName } from '../scheduler/processes/sandbox.ts'
 import { usesSudo } from '../scheduler/processes/switch-account.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
+import type { EarlyCopies } from '../staging/early-copies.ts'
 import { inParallel } from '../staging/parallel.ts'
 import { smallBytes, smallEntries, type SmallFile } from '../staging/small-files.ts'
 import type { Workspace } from '../staging/workspace.ts'
@@ -37,6 +38,7 @@ export interface DirectoryPlan {
   readonly environment: TaskEnvironment
   /** Whether the task runs under a batch scheduler, whose commands it could call. */
   readonly isBatchHost?: boolean
+  readonly copies?: EarlyCopies
   /** [DATA-4] Set if the tasks have different inputs. `manifest` then has the common files. */
   readonly inputsOf?: ((task: number) => TaskInputs) | undefined
 }
@@ -208,7 +210,7 @@ async function createOne(
   const directory = workspace.directory(tranche.id, task)
   // An earlier attempt may have transferred the tree to the account, and root must not traverse it.
   if (account) await workspace.remove(directory)
-  await workspace.place(manifest, directory, signal)
+  await workspace.place(manifest, directory, signal, plan.copies)
   for (const [name, text] of scriptsOf(plan)) {
     await writeProgram(join(directory, reservedName, name), text)
   }

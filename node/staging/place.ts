@@ -12,22 +12,26 @@ import {
 import { codeOf } from '../system/failure.ts'
 import type { ChunkStore } from './chunk-store.ts'
 import { below, createFile, makeDirectory, openDirectories, writeAll } from './confined.ts'
+import { modeOf, type EarlyCopies } from './early-copies.ts'
 import { inParallel } from './parallel.ts'
 import { quoted, StagingError, writeError } from './staging-error.ts'
 
-const fileConcurrency = 4
-const chunkConcurrency = 2
-
-/** @throws CHUNK_MISSING, PLACE_REFUSED, SPOOL_FULL */
-export async function placeTree(options: {
+interface PlaceOptions {
   readonly store: ChunkStore
   readonly root: FileHandle
   /** The directory's path, for error messages. */
   readonly where: string
   readonly manifest: Manifest
   readonly signal?: AbortSignal | undefined
-}): Promise<void> {
-  const { store, root, where, manifest, signal } = options
+  readonly copies?: EarlyCopies | undefined
+}
+
+const fileConcurrency = 4
+const chunkConcurrency = 2
+
+/** @throws CHUNK_MISSING, PLACE_REFUSED, SPOOL_FULL */
+export async function placeTree(options: PlaceOptions): Promise<void> {
+  const { root, where, manifest, signal } = options
   await withDirectory(root, [reservedName], where, async () => undefined)
   const byParent = new Map<string, ManifestFile[]>()
   for (const file of manifest.files) {
@@ -40,7 +44,7 @@ export async function placeTree(options: {
     await withDirectory(root, namesOf(parent), where, (directory) =>
       inParallel(files, fileConcurrency, async (file) => {
         signal?.throwIfAborted()
-        await placeFile(store, directory, file, where)
+        await placeFile(options, directory, file)
       }),
     )
   }
@@ -82,21 +86,22 @@ async function withDirectory(
 }
 
 async function placeFile(
-  store: ChunkStore,
+  { store, where, copies }: PlaceOptions,
   directory: FileHandle,
   file: ManifestFile,
-  where: string,
 ): Promise<void> {
   const name = file.path.slice(file.path.lastIndexOf('/') + 1)
+  const copy = await copies?.take(file, below(directory, name))
   let created: FileHandle
   try {
-    created = await createFile(directory, name, file.executable === 1 ? 0o755 : 0o644)
+    created = copy?.handle ?? (await createFile(directory, name, modeOf(file)))
   } catch (error) {
     if (codeOf(error) !== 'EISDIR') throw writeError(error, where, file.sizeBytes)
     throw conflictError(file.path, where, 'expected a file, found a directory')
   }
   try {
-    await inParallel(file.chunks.keys(), chunkConcurrency, (index) =>
+    const missing = [...file.chunks.keys()].filter((index) => !copy?.written.has(index))
+    await inParallel(missing, chunkConcurrency, (index) =>
       store.buffers.lend((buffer) => copyChunk(store, created, { file, index, buffer })),
     )
     const { modifiedEpochUs: time } = file

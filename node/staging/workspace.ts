@@ -41,6 +41,7 @@ import {
   readAll,
   reopenForReading,
 } from './confined.ts'
+import { modeOf, openEarlyCopies, type EarlyCopies } from './early-copies.ts'
 import { inspectPath, type InspectedPath } from './inspect.ts'
 import { placeTree } from './place.ts'
 import { removeTree } from './removal.ts'
@@ -62,7 +63,14 @@ export interface Workspace {
    * Creates the directory, its `.gridnode/` and the tree's files. Can be repeated after a crash.
    * @throws CHUNK_MISSING, PLACE_REFUSED, SPOOL_FULL
    */
-  place(manifest: Manifest, directory: string, signal?: AbortSignal): Promise<void>
+  place(
+    manifest: Manifest,
+    directory: string,
+    signal?: AbortSignal,
+    copies?: EarlyCopies,
+  ): Promise<void>
+  /** Opens the copies that a fetch for this tranche writes, and that `place` then uses. */
+  earlyCopies(trancheId: TrancheId): EarlyCopies
   /**
    * Creates the directories of many tasks with a few small files each. Returns the tasks for which
    * that failed, which need `place`.
@@ -196,7 +204,7 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
       const batch = all.slice(at, at + placeBatchSize)
       const params = batch.map(({ executable, chunks: [hash], ...file }) => ({
         ...file,
-        mode: executable === 1 ? 0o755 : 0o644,
+        mode: modeOf({ executable }),
         hash: hash!,
         source: store.fileOf(hash!),
       }))
@@ -208,8 +216,16 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
   }
   return {
     directory: directoryOf,
-    async place(manifest, directory, signal) {
-      await requireSpace(root, { spool, sizeBytes: sizeOf(manifest), freeBytesMin })
+    earlyCopies: (trancheId) =>
+      openEarlyCopies(root, `${trancheId}.early`, (sizeBytes) =>
+        requireSpace(root, { spool, sizeBytes, freeBytesMin }).then(
+          () => true,
+          () => false,
+        ),
+      ),
+    async place(manifest, directory, signal, copies) {
+      const sizeBytes = sizeOf(manifest) - (copies?.bytesOf(manifest.files) ?? 0)
+      await requireSpace(root, { spool, sizeBytes, freeBytesMin })
       const created: string[] = []
       try {
         await using handle = await makeDirectories(root, namesOf(directory), directory, created)
@@ -217,7 +233,7 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
         const isNew = created.includes(namesOf(directory)[1])
         const files = isNew ? await placeSmallOf(manifest, directory, signal) : manifest.files
         const rest = { ...manifest, files }
-        await placeTree({ store, root: handle, where: directory, manifest: rest, signal })
+        await placeTree({ store, root: handle, where: directory, manifest: rest, signal, copies })
       } catch (error) {
         // An incomplete tree is useless.
         if (created.includes(namesOf(directory)[1])) await remove(directory)

@@ -1,6 +1,6 @@
 // Trees between two stores: complete, resumed, shared, falsified and refused.
 
-import { readFileSync, statSync, writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { decodeRequest, encodeFrameHead, encodeRequest } from '../../../node/staging/frames.ts'
 import { serve } from '../../../node/staging/serve.ts'
@@ -67,6 +67,29 @@ t('brings a tree over, byte for byte, and can hand it on', async (ctx) => {
   assert.ok(readFileSync(join(directory, 'in/big')).equals(big))
   assert.equal(statSync(join(directory, 'in/empty')).size, 0)
   assert.ok(statSync(join(directory, 'in/none')).isDirectory())
+})
+
+t('moves large files that were written during the fetch into the first directory', async (ctx) => {
+  const [home, host] = [await openSite(ctx), await openSite(ctx)]
+  const [known, repeated] = [randomBytes(4 * MiB), randomBytes(4 * MiB)]
+  await host.store.put(sha256Hex(known), known)
+  const big = Buffer.concat([repeated, known, repeated, randomBytes(5)])
+  const tree = await snapshotOf(ctx, home, { 'in/big': big, unused: randomBytes(MiB) })
+  const copies = host.workspace.earlyCopies(tranche)
+  const fetched = await fetchTree({ ...into(host, tree, wireTo(home.store)), copies })
+  const manifest = { ...fetched, files: fetched.files.filter(({ path }) => path !== 'unused') }
+  assert.equal(copies.bytesOf(manifest.files), 4 * MiB + 5)
+  const spool = join(host.workspace.directory(tranche, 0), '../..')
+  assert.equal(statSync(join(spool, `${tranche}.early`)).mode & 0o777, 0o700)
+  const { ino } = statSync(join(spool, `${tranche}.early/0`))
+  for (const task of [0, 1]) {
+    const directory = host.workspace.directory(tranche, task)
+    await host.workspace.place(manifest, directory, undefined, copies)
+    assert.ok(readFileSync(join(directory, 'in/big')).equals(big))
+    assert.equal(statSync(join(directory, 'in/big')).ino === ino, task === 0)
+  }
+  await copies.remove()
+  assert.equal(readdirSync(spool), [tranche])
 })
 
 t('asks for nothing that is here, and once for what is there twice', async (ctx) => {
