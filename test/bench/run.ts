@@ -25,15 +25,7 @@ const benches: Readonly<Record<string, () => Promise<Figure[]>>> = {
 }
 
 /** The end-to-end benchmarks, which work with any version. Each is `federation/NAME.ts`. */
-const endToEnd = [
-  'transfers',
-  'round-trips',
-  'tasks',
-  'wide-array',
-  'idle',
-  'slurm-array',
-  'verify',
-]
+const endToEnd = ['transfers', 'round-trips', 'tasks', 'many-sites', 'slurm-array', 'verify']
 
 const { values, positionals: named } = parseArgs({
   options: { released: { type: 'boolean', default: false } },

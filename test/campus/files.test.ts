@@ -4,6 +4,7 @@
 // takes 60 s
 
 import { lstatSync, readlinkSync, statSync } from 'node:fs'
+import type { PeerRow } from '../../node/http/api/jobs.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { openCampus, type Campus } from './campus.ts'
 
@@ -51,6 +52,25 @@ t('submit --in and fetch keep times too, also those from the future', async () =
     ! -path "./.gridnode/*" >a.txt'`)
   assert.equal([work.read('got/z.txt'), work.read('got/a.txt')], ['a\nz\nm\n', ''])
   assert.equal(await work.run('cd got; ls -t *.txt'), 'a.txt\nz.txt\n')
+})
+
+t('[BULK-1] [BULK-3] large files are striped, within a limit that was reloaded', async () => {
+  const work = project('large')
+  const admin = campus.site('slurm').user('gridnode')
+  const configure = (edit: string) =>
+    admin.run(`sed -i '${edit}' /srv/gridnode/gridnode.toml && gridnode reload`)
+  await configure('/^\\[network\\]/a bandwidth = "16MiB"')
+  await work.run(`head -c 20M /dev/urandom >in
+    gridnode submit --sites sge.example --in in --out out --fetch got -- sh -c 'tr a b <in >out'
+    tr a b <in | cmp - got/out`)
+  await configure('/^bandwidth/d')
+  const peers = JSON.parse(await work.run('gridnode peers --json')) as PeerRow[]
+  const { sent, received } = peers.find(({ site }) => site === 'sge.example')!
+  for (const transfer of [sent, received]) {
+    assert.equal(transfer?.transport, 'striped')
+    assert.ok(transfer!.bytesPerSecond < 18 * 2 ** 20, `${transfer!.bytesPerSecond} bytes/s`)
+  }
+  assert.match(await work.run('gridnode peers'), /sge.example: last sent at .*iB\/s, striped over/)
 })
 
 t('a venv works, and links inside the directory stay links in both directions', async () => {
