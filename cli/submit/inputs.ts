@@ -21,7 +21,6 @@ import { bundledBytesMax } from '../../node/http/api/chunk-bundle.ts'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Hash } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
-import { divUp } from '../../protocol/base/units.ts'
 import type { DataEntry } from '../../protocol/rules/jobs/data/data-list.ts'
 import {
   epochUsOf,
@@ -81,8 +80,6 @@ interface Found {
 
 /** Small files are cached in memory up to this total, so that they are read only once. */
 const cachedBytesMax = 32 * 1024 * 1024
-/** The size of Node's thread pool. */
-const hashThreads = 4
 
 /** Reads and hashes all inputs, without uploading them. */
 export async function takeSnapshot(
@@ -363,30 +360,33 @@ async function hashFile(
   locations: Map<Hash, ChunkLocation>,
   onBytes: (bytes: number) => void,
 ): Promise<ManifestFile> {
-  await using handle = await open(file.source, 'r')
-  const { source, ...rest } = file
-  const chunks = Array.from<Hash>({ length: divUp(file.sizeBytes, limits.chunkBytes) })
-  const indexes = chunks.keys()
-  const hashChunks = async (): Promise<void> => {
-    let buffer: Buffer<ArrayBuffer> | undefined
-    for (const index of indexes) {
+  const handle = await open(file.source, 'r')
+  try {
+    const chunks: Hash[] = []
+    const buffers: Buffer[] = []
+    const read = async (index: number): Promise<Buffer> => {
       const start = index * limits.chunkBytes
-      const bytes = Math.min(limits.chunkBytes, file.sizeBytes - start)
-      const content = (buffer ??= Buffer.allocUnsafe(bytes)).subarray(0, bytes)
-      await readFully(handle, content, start, source)
-      const hash = (chunks[index] = await hashOnThread(content))
-      if (!locations.has(hash)) locations.set(hash, { kind: 'file', path: source, start, bytes })
-      onBytes(bytes)
+      const bytes = Math.max(0, Math.min(limits.chunkBytes, file.sizeBytes - start))
+      const content = (buffers[index % 2] ??= Buffer.allocUnsafe(bytes)).subarray(0, bytes)
+      await readFully(handle, content, start, file.source)
+      return content
     }
+    for (let content = await read(0); content.length > 0;) {
+      const [start, bytes] = [chunks.length * limits.chunkBytes, content.length]
+      // The next chunk is read while this one is hashed.
+      const ahead = read(chunks.length + 1)
+      const hash = sha256Hex(content)
+      if (!locations.has(hash))
+        locations.set(hash, { kind: 'file', path: file.source, start, bytes })
+      chunks.push(hash)
+      onBytes(bytes)
+      content = await ahead
+    }
+    const { source: _, ...rest } = file
+    return { ...rest, chunks }
+  } finally {
+    await handle.close()
   }
-  const ended = await Promise.allSettled(Array.from({ length: hashThreads }, hashChunks))
-  for (const one of ended) if (one.status === 'rejected') throw one.reason
-  return { ...rest, chunks }
-}
-
-/** Web Crypto computes the hash in the thread pool. */
-async function hashOnThread(content: Buffer<ArrayBuffer>): Promise<Hash> {
-  return Buffer.from(await crypto.subtle.digest('SHA-256', content)).toString('hex') as Hash
 }
 
 export async function readFully(

@@ -18,7 +18,7 @@ t('each one that is counted is described, and no other', () => {
       }
     }
   }
-  for (const source of ['node/net', 'node/data'].flatMap((one) => filesBelow(one, '.ts')).map(read)) {
+  for (const source of ['node/net', 'node/data', 'node/attachments'].flatMap((one) => filesBelow(one, '.ts')).map(read)) {
     for (const [, name = ''] of source.matchAll(/counters\??\.add\('([A-Za-z_]+)'/g)) counted.push(name)
   }
   same(counterGroups.flatMap(({ counters }) => Object.keys(counters)), counted, 'counters')

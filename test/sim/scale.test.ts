@@ -85,7 +85,7 @@ t.slow('an auction costs as much among 100 sites as among 10', () => {
   assert.ok(hundred.awardMs.mean < 2 * ten.awardMs.mean, `${hundred.awardMs.mean} ms to an award`)
   assert.ok(hundred.idle.directory.bytes < 400, 'a summary speaks of a page')
   assert.ok(hundred.busy.heads.messages < 2, 'few heads are shown')
-  assert.ok(hundred.idle.gossip.bytes < 12_000, 'at most two offers a second are published')
+  assert.ok(hundred.idle.gossip.bytes < 1_500, 'an unchanged offer arrives once in two minutes')
   assert.ok(hundred.known > 98.9, 'every site knows the offer of every other')
   assert.equal(tableOf([ten, hundred]).length, 20)
 })

@@ -2,6 +2,7 @@
 
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { inspect } from 'node:util'
 import { openInbox } from '../../../node/attachments/inbox.ts'
 import { removeTranche, stageTranche, type HostParts } from '../../../node/host/host-work.ts'
 import { openLanes } from '../../../node/loop/lanes.ts'
@@ -82,12 +83,14 @@ t('a tranche that is over while its inputs are on their way leaves nothing behin
   let answer = (): void => undefined
   const answered = new Promise<void>((resolve) => (answer = resolve))
   const wire = wireTo(from.store, { before: () => ((isAsked = true), answered) })
-  const logger = { warn: (text: string) => happened.push(text) } as unknown as Logger
+  const record = (text: string, fields: object) => happened.push(`${text}: ${inspect(fields)}`)
+  const logger = { warn: record, error: record } as unknown as Logger
   const host = {
     site: 'host.example',
     loop: { tables, push: ({ kind }: { kind: string }) => happened.push(kind) },
     driver: { forget: () => Promise.resolve() },
     network: {
+      prepare: () => undefined,
       fetch: (_from: string, header: string, signal: AbortSignal, bytes: number) =>
         wire.fetch(header, signal, bytes),
     },
@@ -112,7 +115,8 @@ t('a tranche that is over while its inputs are on their way leaves nothing behin
         peer,
       ),
   }
-  const parts = { host, staging, clearing, remote: openLanes(2, logger) } as unknown as PerformParts
+  const [collecting, remote] = [openLanes(2, logger), openLanes(2, logger)]
+  const parts = { host, staging, clearing, collecting, remote } as unknown as PerformParts
   perform(parts, { kind: 'stageTranche', tranche: id })
   await eventually(() => isAsked)
   perform(parts, { kind: 'removeTranche', tranche: id, contract })
