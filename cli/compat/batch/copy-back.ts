@@ -4,7 +4,7 @@
 // Invariant: copy failures are reported in the task's error file and by the next batch command,
 // because the copying process may have no terminal.
 
-import { appendFile } from 'node:fs/promises'
+import { appendFile, stat } from 'node:fs/promises'
 import { basename, resolve } from 'node:path'
 import type { BatchRow, ResultTree, TreeListing } from '../../../node/http/api/batch.ts'
 import { decimalOf } from '../../../protocol/base/decimal-id.ts'
@@ -181,8 +181,11 @@ async function storeNotes(
   records.addNotes(row.job, textOf(notes) + textOf(conflicts))
   const { error } = streamFiles(record, row, task)
   if (error === '' || notes.length === 0) return
+  const path = resolve(record.directory, error)
+  // The reader of a pipe has seen its end, so opening it again would block forever.
+  if ((await stat(path).catch(() => undefined))?.isFIFO()) return
   // If this fails, the next command still prints them.
-  await appendFile(resolve(record.directory, error), textOf(notes)).catch(() => undefined)
+  await appendFile(path, textOf(notes)).catch(() => undefined)
 }
 
 async function warn(context: Context, text: string): Promise<void> {

@@ -3,17 +3,19 @@
 
 import { spawnSync } from 'node:child_process'
 import {
+  closeSync,
+  constants,
   existsSync,
   lstatSync,
-  readdirSync,
+  openSync,
   readFileSync,
+  readdirSync,
   renameSync,
   rmSync,
   statSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs'
-import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Terminal } from '../../../../cli/base/terminal.ts'
 import { listShare, openShare } from '../../../../cli/compat/batch/share.ts'
@@ -108,9 +110,15 @@ t('output goes where a link leads, and into a pipe', async (ctx) => {
   put(rig, script)
   await rig.call('lsf/bsub', '-oo', 'out', '-eo', 'pipe', 'true')
   rig.left = { ...script, stdout: 'printed', stderr: 'complained' }
-  const read = readFile(pipe, 'utf8')
-  await rig.call('lsf/bjobs', '-a')
-  assert.equal([readFileSync(elsewhere, 'utf8'), await read], ['printed', 'complained'])
+  // A blocking open would wait forever if the command failed.
+  const reader = openSync(pipe, constants.O_RDONLY | constants.O_NONBLOCK)
+  ctx.after(() => closeSync(reader))
+  const { err } = await rig.call('lsf/bjobs', '-a')
+  assert.ok(!err.includes('cannot copy'), err)
+  assert.equal(
+    [readFileSync(elsewhere, 'utf8'), readFileSync(reader, 'utf8')],
+    ['printed', 'complained'],
+  )
   assert.equal(lstatSync(join(rig.cwd, 'out')).isSymbolicLink(), true)
   assert.equal(statSync(elsewhere).mode & 0o777, 0o600)
 })
