@@ -1,5 +1,5 @@
 // The released versions of the program, oldest first, and each of them ready to run beside today's.
-// A row is added with each release of a new stored format (test/README.md).
+// A row is added with each release (test/README.md).
 
 import { spawnSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path'
 import type { Context } from '../harness.ts'
 
 export interface Released {
-  /** As its folder beside the checkout is called. */
+  /** N for release 0.N.0, and the name of its folder in `../shared/released`. */
   readonly name: string
   readonly commit: string
 }
@@ -15,6 +15,7 @@ export interface Released {
 export const allReleased: readonly Released[] = [
   { name: '1', commit: '7157bef451623133532340d8b6e84931361c9d0e' },
   { name: '2', commit: '0dbea28e27af301df03fe08c80c7dd22505acfc6' },
+  { name: '3', commit: '6a1114ee348a5d1c626dcdba58af9b8978777828' },
 ]
 
 export const checkout = join(import.meta.dirname, '..', '..')
@@ -23,6 +24,30 @@ const inCi = /^(1|true)$/i.test(process.env['CI'] ?? '')
 export const released = inCi
   ? allReleased.filter(({ commit }) => missing(commit) === undefined)
   : allReleased
+
+/** Whether `version` is older than the version called `name`, and so lacks what that one added. */
+export function predates(version: Released, name: string): boolean {
+  return indexOf(version.name) < indexOf(name)
+}
+
+/** Returns the last version that lacks what the version called `name` added. */
+export function lastBefore(name: string): Released {
+  return allReleased[indexOf(name) - 1]!
+}
+
+/** The latest release, for tests of features that it shares with today's version. */
+export const latest = allReleased.at(-1)!
+
+/** Omits the versions that CI cannot install. */
+export function available(...versions: readonly Released[]): Released[] {
+  return versions.filter((version) => released.includes(version))
+}
+
+function indexOf(name: string): number {
+  const index = allReleased.findIndex((version) => version.name === name)
+  if (index < 0) throw new Error(`there is no released version ${name}`)
+  return index
+}
 
 /** Why a commit is not in the history of this checkout; undefined when it is. */
 function missing(commit: string): string | undefined {
